@@ -1,29 +1,46 @@
 # The house's front door. `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-fast check conformance simulate bench lock docs env clean distclean
+.PHONY: help demo test test-fast test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
 
 # The environment is named for what it was made from: the lock, and the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
 READY  := .venv/ready-$(ENV_ID)
 PY     := .venv/bin/python
+PIP    := $(PY) -m pip install --quiet --disable-pip-version-check --no-input
+# Tests start thousands of processes; without byte code each would compile the whole program.
+unexport PYTHONDONTWRITEBYTECODE
 VECTORS ?= ../shared/vectors
 SEEDS ?= 1-100
 PYTEST_ARGS ?=
+# Tests of real processes wait for half of their time: four workers keep two cores busy.
+WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2)))
 
 help:
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
 	@echo "make test         the whole test suite          (make test-fast: without the slow ones)"
+	@echo "make test-chain   a wallet's day on a real Bitcoin node, which needs Go to be built (make peers)"
+	@echo "make test-pyodide vectors and cryptography in the phone's Python   (make test-pyodide-fast: for CI)"
+	@echo "make browser      what the tests of the phone's page need besides Debian's chromium"
 	@echo "make check        ruff, mypy --strict, the floors of the house, the lock"
 	@echo "make conformance  VECTORS=DIR  run a directory of test vectors, one line at the end"
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and liars, each audited; SEEDS=7 replays one"
 	@echo "make bench        CPU against the raw C calls, latency against its floor, memory, start"
 	@echo "make lock         resolve the dependencies anew into requirements.lock"
-	@echo "make docs         write what is generated: the list of decisions, the policy reference"
+	@echo "make docs         write what is generated: the references of policies and of letters"
+	@echo "make phone        the phone's page in build/phone, from packages of the usual registries (phone/README.md)"
+	@echo "make wheel        the program with the phone's page inside, in dist/"
+	@echo "make shell        the page as the app for iOS and Android carries it (phone/shell/README.md)"
 	@echo "make env          only create the environment (.venv)"
 	@echo "make clean        remove caches and what a build left   (make distclean: the environment too)"
 
+# Nothing enters but the files whose hashes stand in the lock. Only wheels: building a source archive would fetch tools
+# that no hash covers.
 $(READY): | requirements.lock
-	@python=$$(sh tools/find-python) && "$$python" tools/environment.py $(READY)
+	@python=$$(sh tools/find-python) && echo "environment: .venv from requirements.lock, half a minute" >&2 && \
+		"$$python" -m venv --clear .venv
+	@$(PIP) --only-binary :all: --require-hashes -r requirements.lock
+	@$(PIP) --no-deps --no-build-isolation -e .
+	@touch $@
 
 env: $(READY)
 
@@ -31,17 +48,63 @@ demo: $(READY)
 	@.venv/bin/assent demo
 
 test: $(READY)
-	@$(PY) -m pytest -n auto --dist worksteal $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(WORKERS) --dist worksteal $(PYTEST_ARGS)
 
 test-fast: $(READY)
-	@$(PY) -m pytest -n auto --dist worksteal -m "not slow" $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(WORKERS) --dist worksteal -m "not slow" $(PYTEST_ARGS)
+
+# A real Bitcoin node for the tests; without it they are skipped.
+PEERS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/assent/peers
+
+$(PEERS)/btcd:
+	@command -v go > /dev/null || { echo "the Bitcoin node of the tests is built with Go: install it first" >&2; exit 1; }
+	@GOBIN="$(PEERS)" go install github.com/btcsuite/btcd@v0.26.2
+
+# An Electrum server over it, in an environment of its own.
+$(PEERS)/electrumx/bin/electrumx_server: | $(READY)
+	@"$$(sh tools/find-python)" -m venv --clear "$(PEERS)/electrumx"
+	@"$(PEERS)/electrumx/bin/python" -m pip install --quiet --disable-pip-version-check --no-input \
+		"e-x == 2.0.0" "plyvel == 1.5.1"
+
+CHAIN := $(PEERS)/btcd $(PEERS)/electrumx/bin/electrumx_server
+
+# And lnd, which takes minutes the first time.
+peers: $(CHAIN)
+	@tests/peers/lnd/build
+
+# What drives Debian's chromium for the tests of the phone's page; without it they are skipped.
+$(PEERS)/browser/node_modules/playwright-core/package.json:
+	@npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix "$(PEERS)/browser" \
+		playwright-core@1.65.2 axe-core@4.14.1
+
+browser: $(PEERS)/browser/node_modules/playwright-core/package.json
+
+test-chain: $(READY) $(CHAIN)
+	@$(PY) -m pytest -n 1 tests/money tests/chain $(PYTEST_ARGS)
 
 check: $(READY)
 	@$(PY) -m ruff check --quiet . && echo "ruff: clean"
 	@$(PY) -m ruff format --quiet --check . && echo "ruff format: clean"
 	@$(PY) -m mypy
 	@.venv/bin/lint-imports --no-cache
-	@$(PY) tools/lock.py check
+	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss]' && \
+		echo "lock: in step with pyproject.toml" || { echo "the lock is out of step: run make lock" >&2; exit 1; }
+
+# What it is made of is fetched and compiled once, and kept in the cache.
+phone: $(READY)
+	@$(PY) -m phone.build
+
+wheel: phone
+	@$(PY) -m phone.build.wheel
+
+shell: phone
+	@$(PY) -m phone.build.shell
+
+test-pyodide: phone
+	@PYTHONPATH=.:tests $(PY) -m in_pyodide "$(VECTORS)" $(PYTEST_ARGS)
+
+test-pyodide-fast: phone
+	@PYTHONPATH=.:tests $(PY) -m in_pyodide "$(VECTORS)" --fast $(PYTEST_ARGS)
 
 conformance: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m conformance "$(VECTORS)"
@@ -53,15 +116,17 @@ bench: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m bench
 
 lock: $(READY)
-	@$(PY) tools/lock.py write
+	@.venv/bin/uv pip compile --quiet --universal --python-version 3.11 --all-extras --generate-hashes --only-binary :all: \
+		--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" \
+		pyproject.toml -o requirements.lock
 
 docs: $(READY)
-	@$(PY) tools/adr_index.py
-	@$(PY) -m policy.reference > docs/policy.md.new && mv docs/policy.md.new docs/policy.md
+	@$(PY) -m policy.explaining.reference > docs/policy.md.new && mv docs/policy.md.new docs/policy.md
 	@$(PY) -m tools.messages_doc > docs/messages.md.new && mv docs/messages.md.new docs/messages.md
+	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 
 clean:
-	@rm -rf build dist .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis *.egg-info
+	@rm -rf build dist phone/shell/www .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis *.egg-info
 	@find . -name __pycache__ -type d -not -path './.venv/*' -prune -exec rm -rf {} +
 
 distclean: clean

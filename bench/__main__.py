@@ -12,7 +12,19 @@ from pathlib import Path
 
 from bench.table import render
 
-PARTS = ("crypto", "policy", "machines", "process", "cluster", "flood")
+PARTS = (
+    "crypto",
+    "policy",
+    "machines",
+    "process",
+    "cluster",
+    "flood",
+    "growth",
+    "wallet",
+    "swaps",
+    "joining",
+    "phone",
+)
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 

@@ -18,7 +18,7 @@ from bench.draw import MSG, TWEAKS, Draw
 from bench.measure import interleaved
 from bench.raw import Coordinator, Signer
 from bench.table import Cell, Table
-from curve import N, SecretScalar, tagged_hash
+from curve import N, SecretScalar, tagged_hash, tweaked_key
 from frost import CoordinatorSession, KeyShare, SignerSession, ThresholdInfo, validate_threshold_info
 from frost.nonces import read_aggnonce
 from frost.signing import derive_values
@@ -154,6 +154,7 @@ class Rivals:
 
     def our_nonce(self) -> Callable[[], object]:
         rand = self.round.rand
+        tweaked_key.cache_clear()  # every turn is about an address that was not used before
         return lambda: open_session(self.case, 0, rand)
 
     def our_sign(self, self_check: bool = False) -> Callable[[], object]:
@@ -162,6 +163,7 @@ class Rivals:
 
     def our_coordinator(self) -> Callable[[], object]:
         key, turn = self.case.shares[0].key, self.round
+        tweaked_key.cache_clear()
 
         def close() -> bytes:
             signers = key.signers(self.case.ids)

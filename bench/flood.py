@@ -16,12 +16,12 @@ from statistics import mean
 
 from bench.living import living
 from bench.table import Table
-from cluster.local import LocalCluster
-from cluster.party import opened, unseal_seed
-from cluster.sealed import passphrase_bytes
-from cluster.storage import DataDir
+from cluster.demo.local_cluster import LocalCluster
+from cluster.keys.sealed import passphrase_bytes
+from cluster.process.party import opened, unseal_seed
+from cluster.storage.datadir import DataDir
 
-FLOODER = Path(__file__).resolve().parent.parent / "tests" / "flooder.py"
+FLOODER = Path(__file__).resolve().parent.parent / "tests" / "e2e" / "flooder.py"
 MAD = "offline"
 ROUNDS, AT_A_TIME = 3, 200
 MAX_RATIO = 2.0

@@ -9,14 +9,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.client_line import ClientLine, now
-from cluster.client_views import SigningView
-from cluster.local import CLIENT, COORDINATOR, LocalCluster
-from cluster.party import opened, unseal_seed
-from cluster.schemes import Wallet
-from cluster.sealed import MINIMUM_COST, passphrase_bytes
-from cluster.storage import DataDir
-from cluster.wallet_book import WalletBook
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from cluster.devices.client_views import SigningView
+from cluster.devices.wallet_book import WalletBook
+from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
+from cluster.process.device_line import ClientLine, now
+from cluster.process.party import opened, unseal_seed
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 NODES = ("home", "phone", "offline")
@@ -122,7 +122,8 @@ def living(root: Path) -> Iterator[Asker]:
         with opened(DataDir(cluster.datadir(CLIENT), "regtest"), "client") as party:
             secret = passphrase_bytes((root / f"{CLIENT}.passphrase").read_text(encoding="utf-8").strip())
             keys = party.keys(unseal_seed(party.place, secret))
-            wallet = WalletBook.of(party.records).wallets["bench"].wallet
+            book = WalletBook.of(party.records)
+            wallet = book.wallets["bench"].wallet
             assert wallet is not None  # keygen ended
-            with ClientLine(party, keys) as line:
+            with ClientLine(party, keys, book) as line:
                 yield Asker(line, wallet, cluster)

@@ -9,21 +9,22 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from wire import Envelope
-from world import World
+from worlds.wire import Envelope
+from worlds.world import World
 
 from bench.crypto import Rivals, deal
 from bench.measure import interleaved
 from bench.table import Cell, Table
-from cluster.codec import forget_checked
-from cluster.schemes import Wallet
+from cluster.letters.codec import forget_checked
+from cluster.wallets.wallet import Wallet
+from curve import tweaked_key
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 TURNS = {1: 40, 100: 3}
 
 
 class TimedWorld(World):
-    """A world that counts the CPU time of every delivery for whoever gets the letter, in milliseconds."""
+    """A world that counts the CPU time of every delivery for the party that gets the letter, in milliseconds."""
 
     def __init__(self) -> None:
         self.spent_ms: dict[str, float] = {}
@@ -32,6 +33,7 @@ class TimedWorld(World):
     def deliver(self, envelope: Envelope) -> None:
         """Hand over a letter and charge its addressee, who knows nothing of what the others checked."""
         forget_checked()
+        tweaked_key.cache_clear()
         started = time.thread_time()
         super().deliver(envelope)
         self.charge(envelope.addressee, started)

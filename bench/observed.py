@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from wire import Envelope
-from world import World
+from worlds.wire import Envelope
+from worlds.world import World
 
 from bench.living import spend
-from cluster.effects import Step
-from cluster.messages import Kind
+from cluster.letters.kinds import Kind
+from cluster.machine.step import Step
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,14 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from policy_house import NOW_MS, coin, facts, output, spend
-from policy_house import change as change_output
+from profiles.house import NOW_MS, coin, facts, output, spend
+from profiles.house import change as change_output
 
 from bench.measure import interleaved
 from bench.table import Table
-from cluster.settings import profile_of_text
-from cluster.strict_yaml import parse_settings
-from policy import Book, Booking, Facts, Outcome, Profile, judge
+from cluster.settings.files import profile_of_text
+from cluster.settings.strict_yaml import parse_settings
+from policy.budget.book import Book
+from policy.budget.bookings import Booking
+from policy.judging.facts import Facts
+from policy.judging.judge import judge
+from policy.profile.profile import Profile
+from policy.verdict import Outcome
 from taproot import OutPoint
 
 HISTORIES = (0, 100, 10_000, 1_000_000)

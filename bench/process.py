@@ -17,20 +17,24 @@ from statistics import median
 
 from bench.living import made
 from bench.table import Cell, Table
-from cluster.local import LocalCluster
-from cluster.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
+from cluster.demo.local_cluster import LocalCluster
+from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
 
 ROOT = Path(__file__).resolve().parent.parent
 TURNS = 5
-MAX_MIB, MAX_MS = 70, 1500
+MAX_MIB, MAX_MS = 62, 1500
 
 # Each step loads one floor more; the difference is what that floor costs.
+SIGNER = "import curve, frost, taproot; taproot.require_c_backend()"
 STEPS = (
     ("Python alone", "pass"),
     ("+ curve, frost", "import curve, frost"),
-    ("+ taproot", "import curve, frost, taproot"),
-    ("+ policy", "import curve, frost, taproot, policy"),
-    ("+ a node's runtime", "import curve, frost, taproot, policy, cluster.cli, cluster.runtime"),
+    ("+ taproot", SIGNER),
+    ("+ policy", f"{SIGNER}; import policy"),
+    (
+        "+ a node's runtime",
+        f"{SIGNER}; import policy, cluster.cli.run, cluster.process.serving_node, cluster.owner.node_desk",
+    ),
 )
 PROBE = """
 import re

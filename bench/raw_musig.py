@@ -12,7 +12,7 @@ from curve.context import ffi, lib
 
 
 class Floor:
-    """One signer (the first of the key), and whoever joins the parts."""
+    """One signer (the first of the key), and the party that joins the parts."""
 
     def __init__(self, pubkeys: Sequence[bytes], secret: bytes, tweaks: Sequence[tuple[bytes, bool]]) -> None:
         self.context = lib.secp256k1_context_create(1)

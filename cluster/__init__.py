@@ -1,5 +1,5 @@
-"""Nodes, the coordinator, and everything that touches the world: sockets, files, clocks, the command line.
+"""Nodes, the coordinator, people's devices, and everything that touches the world.
 
-The machines (`node`, `coordinator` and all they import) are pure; `transport`, `storage`, `control`, `settings`,
-`driver` and `cli` are the edge. There is no front door here: the command is the front door.
+The machines and all that they import are pure; `cli`, `demo`, `process`, `storage`, `transport`, `settings` and
+parts of `state_store` are the edge. There is no front door here: the command is the front door.
 """

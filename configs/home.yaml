@@ -9,7 +9,7 @@ network: regtest     # mainnet, testnet4, signet or regtest; addresses of anothe
 evil_nodes: 1        # how many nodes may be in an attacker's hands without the limits failing (the default)
 
 lists:
-  friends:           # whom the wallet may pay; docs/howto/allow-a-payee.md adds one
+  friends:           # whom it pays by itself; `assent policy allow ADDRESS --name bob` adds one
     - bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d
   rescue:            # another wallet of yours, where everything goes when this one must be given up
     - bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2
@@ -24,11 +24,11 @@ baseline:            # runs on every spend; cannot be switched off, only made ti
 
 limits:              # run on every spend as well, whatever a tier says and whoever says yes
   amount: {sent: unlimited}      # must be spelled: only the rescue is without a limit, the tiers state the others
-  fee: {max: 50_000sat, min_rate: 1sat/vB, max_rate: 100sat/vB, max_share: 10%}
+  fee: {max: 50_000sat, min_rate: 0.1sat/vB, max_rate: 100sat/vB, max_share: 10%}
   velocity:          # for the WALLET; each node enforces its part (in a 2-of-3: half)
     - {window: 24h, count: 40, fees: 0.004btc}
 
-# The first tier that fits decides. What fits none is refused: nothing ever goes to a stranger.
+# The first tier that fits decides. What fits none is refused.
 tiers:
   - name: small      # ten a day at each node; the eleventh falls through to the next tier
     when: {pays_only: [friends, own], sent_up_to: 0.01btc, velocity: {window: 24h, count: 20}}
@@ -45,6 +45,10 @@ tiers:
     notify: true
   - name: rescue     # any amount, by any two nodes; each asks its owner
     when: {pays_only: [rescue, own]}
+    then: ask
+    notify: true
+  - name: strangers  # whom no list names: every node asks its owner, so nothing goes to a thief's address without you
+    when: {pays_only: anyone, sent_up_to: 0.1btc}
     then: ask
     notify: true
 
@@ -68,8 +72,10 @@ tests:
     - {name: and needs the laptop, pay: {friends: 1btc}, waited: 12h, expect: refuse, tag: policy-quorum-roles, quorum: [home, phone]}
     - {name: which signs it, pay: {friends: 1btc}, waited: 12h, expect: approve, quorum: [home, offline]}
     - {name: more is refused, pay: {friends: 100_000_001sat}, expect: refuse, tag: policy-tier-sent}
-    - {name: a stranger is refused, pay: {stranger: 10_000sat}, expect: refuse, tag: policy-destination}
-    - {name: a friend beside a stranger, pay: {friends: 10_000sat, stranger: 10_000sat}, expect: refuse, tag: policy-destination}
+    - {name: a stranger is asked about, pay: {stranger: 0.1btc}, expect: ask, tag: policy-ask}
+    - {name: and paid with a yes, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
+    - {name: but not more, pay: {stranger: 10_000_001sat}, owner: true, expect: refuse, tag: [policy-destination, policy-tier-sent]}
+    - {name: a friend beside a stranger asks, pay: {friends: 10_000sat, stranger: 10_000sat}, expect: ask}
     - {name: everything to the rescue asks, pay: {rescue: 300btc}, expect: ask, tag: policy-ask}
     - {name: and goes with a yes, pay: {rescue: 300btc}, owner: true, expect: approve, quorum: [home, offline]}
     - {name: frozen by somebody, pay: {friends: 0.01btc}, frozen: true, expect: refuse, tag: policy-frozen}

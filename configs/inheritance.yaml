@@ -10,7 +10,7 @@ lists:
   new-vault:
     - bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d
 limits:
-  fee: {max: 100_000sat, max_rate: 100sat/vB}
+  fee: {max: 100_000sat, min_rate: 0.1sat/vB, max_rate: 100sat/vB}
   amount: {sent: unlimited}
   velocity: [{window: 24h, count: 4}]
 tiers:

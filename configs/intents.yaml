@@ -12,7 +12,7 @@ lists:
 
 limits:
   amount: {sent: 0.5btc}
-  fee: {max: 50_000sat, max_share: 5%}
+  fee: {max: 50_000sat, min_rate: 0.1sat/vB, max_share: 5%}
   velocity:
     - {window: 24h, sum: 0.6btc}
 

@@ -16,7 +16,7 @@ baseline:
 
 limits:
   amount: {sent: unlimited}
-  fee: {max: 100_000sat, max_rate: 100sat/vB, max_share: 2%}
+  fee: {max: 100_000sat, min_rate: 0.1sat/vB, max_rate: 100sat/vB, max_share: 2%}
   velocity:
     - {window: 7d, count: 20}
 
@@ -29,6 +29,10 @@ tiers:
   - name: rescue
     when: {pays_only: [rescue, own]}
     then: {ask: {match: true}}
+  - name: strangers  # whom no list names
+    when: {pays_only: anyone, sent_up_to: 0.1btc}
+    then: ask
+    quorum: {never_only: [phone, offline]}
 
 rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # frozen or not: all of it there, by number
 
@@ -44,6 +48,8 @@ tests:
     - {name: one satoshi more, pay: {friends: 100_000_001sat}, owner: true, expect: refuse, tag: policy-tier-sent}
     - {name: the rescue wants the number, pay: {rescue: 300btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: home is not needed for it, pay: {rescue: 300btc}, owner: {number: true}, expect: approve, quorum: [phone, offline]}
-    - {name: a stranger is refused, pay: {stranger: 10_000sat}, owner: true, expect: refuse, tag: policy-destination}
+    - {name: a stranger is asked about, pay: {stranger: 0.1btc}, expect: ask, tag: policy-ask}
+    - {name: and paid with a yes, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, offline]}
+    - {name: but not more, pay: {stranger: 10_000_001sat}, owner: true, expect: refuse, tag: [policy-destination, policy-tier-sent]}
     - {name: a crumb, pay: {friends: 999sat}, owner: true, rate: 1sat/vB, expect: refuse, tag: policy-dust}
     - {name: the rescue while frozen, pay: {rescue: 300btc}, change: false, frozen: true, owner: {number: true}, expect: approve}

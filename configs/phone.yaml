@@ -17,7 +17,7 @@ coins:
 
 limits:
   amount: {sent: unlimited}
-  fee: {max: 30_000sat, max_rate: 60sat/vB, max_share: 5%}
+  fee: {max: 30_000sat, min_rate: 0.1sat/vB, max_rate: 60sat/vB, max_share: 5%}
   velocity:
     - {window: 24h, count: 40}
 
@@ -38,6 +38,10 @@ tiers:
   - name: rescue     # with the number that the asking device shows; without home too, should it be gone
     when: {pays_only: [rescue, own]}
     then: {ask: {match: true}}
+  - name: strangers  # whom no list names
+    when: {pays_only: anyone, sent_up_to: 0.1btc}
+    then: {ask: {within: 1h}}
+    quorum: {never_only: [phone, offline]}
 
 rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # frozen or not: all of it there, by number
 
@@ -59,5 +63,7 @@ tests:
       inputs: ["6ad1b2f8c0f1a34a0d5b8e3c9f27461d8b35e0a7f94c2d6e1b08a3f5c7d9e2b4:0"]
       expect: refuse
       tag: policy-coin-frozen
-    - {name: a stranger is refused, pay: {stranger: 10_000sat}, owner: true, expect: refuse, tag: policy-destination}
+    - {name: a stranger is asked about, pay: {stranger: 0.1btc}, expect: ask, tag: policy-ask}
+    - {name: and paid with a yes, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
+    - {name: but never more, pay: {stranger: 10_000_001sat}, owner: true, expect: refuse, tag: policy-deny}
     - {name: the rescue while frozen, pay: {rescue: 300btc}, change: false, frozen: true, owner: {number: true}, expect: approve}

@@ -14,7 +14,7 @@ lists:
 
 limits:
   amount: {sent: 0.05btc}
-  fee: {max: 20_000sat, max_rate: 50sat/vB, max_share: 5%}
+  fee: {max: 20_000sat, min_rate: 0.1sat/vB, max_rate: 50sat/vB, max_share: 5%}
   velocity:
     - {window: 30d, sum: 0.2btc}
 

@@ -4,7 +4,7 @@ All curve arithmetic and all arithmetic on secrets happens in libsecp256k1. This
 thresholds, transactions or people, and never draws randomness: entropy is always an argument.
 """
 
-from curve.bip32 import bip32_tweak
+from curve.bip32 import bip32_tweak, lone_child
 from curve.bip340 import schnorr_sign, schnorr_verify
 from curve.context import IllegalCall, InternalFault, blind
 from curve.ecdsa import ecdsa_sign
@@ -21,7 +21,7 @@ from curve.musig import (
 from curve.point import Point
 from curve.scalar import N, Scalar
 from curve.secret import SecretBytes, SecretScalar
-from curve.tweak import Tweak, TweakContext, tweaked_secret
+from curve.tweak import Tweak, TweakContext, tweaked_key, tweaked_secret
 
 __all__ = [
     "N",
@@ -35,8 +35,10 @@ __all__ = [
     "ecdsa_sign",
     "Tweak",
     "TweakContext",
+    "tweaked_key",
     "tweaked_secret",
     "bip32_tweak",
+    "lone_child",
     "KeyAggregate",
     "SecretNonce",
     "PubNonce",

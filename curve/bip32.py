@@ -2,6 +2,7 @@
 
 import hmac
 
+from curve.hash import tagged_hash
 from curve.point import Point
 from curve.scalar import Scalar
 from curve.tweak import Tweak
@@ -29,3 +30,14 @@ def bip32_tweak(point: Point, chain_code: bytes, index: int) -> tuple[Tweak, Poi
     if child.is_infinity:
         raise ValueError("BIP 32 has no such child")
     return tweak, child, digest[32:]
+
+
+def lone_child(point: Point, index: int) -> tuple[Scalar, Point]:
+    """The unhardened child `index` of a key that has no chain code: it follows from the key itself.
+
+    Returns:
+        What is added to the parent's secret, and the child's point. ValueError as for `bip32_tweak`.
+    """
+    code = tagged_hash("assent/lone-chain-code", point.to_bytes())
+    tweak, child, _ = bip32_tweak(point, code, index)
+    return Scalar.from_bytes(tweak.tweak), child

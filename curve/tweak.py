@@ -5,6 +5,7 @@ The Tweak Context of BIP 445, which is the KeyAgg Context of BIP 327: both signi
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 
 from curve.point import Point
 from curve.scalar import Scalar
@@ -12,6 +13,7 @@ from curve.secret import SecretScalar
 
 _ONE = Scalar(1)
 _ZERO = Scalar(0)
+_MOST_KEPT = 2048
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,20 @@ class TweakContext:
     def plain(self) -> bytes:
         """The plain public key of the result (`GetPlainPubkey`, 33 bytes)."""
         return self.Q.to_bytes()
+
+
+@lru_cache(maxsize=_MOST_KEPT)
+def tweaked_key(point: Point, tweaks: tuple[Tweak, ...]) -> TweakContext:
+    """A public key under some tweaks, remembered: the check of an address, its nonce and its session ask for the same.
+
+    The first tweak is that of a branch, which all its addresses share.
+
+    Raises:
+        ValueError: as `TweakContext.start` and `apply` do.
+    """
+    if len(tweaks) < 2:
+        return TweakContext.start(point).apply_all(tweaks)
+    return tweaked_key(point, tweaks[:1]).apply_all(tweaks[1:])
 
 
 def tweaked_secret(secret: SecretScalar, tweaks: Iterable[Tweak]) -> SecretScalar:

@@ -6,12 +6,10 @@ A message of the wrong length is a `ValueError` in the specification. Here it is
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import NoReturn
 
+from curve import Point, Scalar, SecretScalar
 from frost.errors import ProtocolError
-
-if TYPE_CHECKING:
-    from frost.encpedpop import InvestigationData
 
 
 class HostSeckeyError(ValueError):
@@ -129,7 +127,7 @@ class CoordinatorMsgError(FaultyCoordinatorError, ValueError):
 
 
 class RecoveryDataError(ProtocolError, ValueError):
-    """The recovery data is invalid. Nobody is blamed: whoever gave it may have had it from somebody else."""
+    """The recovery data is invalid. Nobody is blamed: the party that gave it may have had it from somebody else."""
 
     @property
     def unsure(self) -> bool:
@@ -146,3 +144,28 @@ class InvalidRecoveryAckError(FaultyParticipantError):
 
 class RecoveryAckMsgError(InvalidRecoveryAckError, ValueError):
     """A recovery acknowledgment has the wrong length (a `ValueError` in the reference)."""
+
+
+class InvestigationData:
+    """What an investigation needs of a failed step 2: our public share, and the pads, which are secret."""
+
+    __slots__ = ("enc_secshare", "pads", "participant_id", "pubshare")
+
+    def __init__(
+        self, *, participant_id: int, pubshare: Point, enc_secshare: Scalar, pads: tuple[SecretScalar, ...]
+    ) -> None:
+        self.participant_id = participant_id
+        self.pubshare = pubshare
+        self.enc_secshare = enc_secshare
+        self.pads = pads
+
+    def wipe(self) -> None:
+        """Forget the pads."""
+        for pad in self.pads:
+            pad.wipe()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("secrets are not pickled or copied")
+
+    def __repr__(self) -> str:
+        return "InvestigationData(…)"

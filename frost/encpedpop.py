@@ -14,6 +14,7 @@ from curve import Point, Scalar, SecretScalar
 from frost.dkg_errors import (
     FaultyCoordinatorError,
     FaultyParticipantOrCoordinatorError,
+    InvestigationData,
     UnknownFaultyParticipantOrCoordinatorError,
 )
 from frost.dkg_messages import CoordinatorInvestigationMsg, CoordinatorMsg1, ParticipantMsg1
@@ -25,9 +26,8 @@ from frost.simplpedpop import (
 )
 from frost.vss import BIP_TAG, VSSCommitment, sum_scalars
 
+
 # Encryption
-
-
 def serialize_enc_context(t: int, enckeys: Sequence[bytes]) -> bytes:
     """What every pad is bound to: the threshold and all participants' keys."""
     return t.to_bytes(4) + b"".join(enckeys)
@@ -126,8 +126,6 @@ def _wipe(secrets: Sequence[SecretScalar]) -> None:
 
 
 # Participant
-
-
 @dataclass(frozen=True, slots=True)
 class ParticipantState:
     """What a participant keeps between the two steps. No secret: the host key derives what step 2 needs."""
@@ -137,30 +135,6 @@ class ParticipantState:
     participant_id: int
     com_to_secret: Point
     pubnonce: bytes
-
-
-class InvestigationData:
-    """What an investigation needs of a failed step 2: our public share, and the pads, which are secret."""
-
-    __slots__ = ("enc_secshare", "pads", "participant_id", "pubshare")
-
-    def __init__(
-        self, *, participant_id: int, pubshare: Point, enc_secshare: Scalar, pads: tuple[SecretScalar, ...]
-    ) -> None:
-        self.participant_id = participant_id
-        self.pubshare = pubshare
-        self.enc_secshare = enc_secshare
-        self.pads = pads
-
-    def wipe(self) -> None:
-        """Forget the pads."""
-        _wipe(self.pads)
-
-    def __reduce__(self) -> NoReturn:
-        raise TypeError("secrets are not pickled or copied")
-
-    def __repr__(self) -> str:
-        return "InvestigationData(…)"
 
 
 def encpedpop_step1(

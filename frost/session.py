@@ -11,7 +11,7 @@ names. The cluster runs one pair per input; what depends only on the signer set 
 
 from collections.abc import Mapping, Sequence
 
-from curve import Point, Scalar, Tweak, TweakContext, schnorr_verify
+from curve import Point, Scalar, Tweak, TweakContext, schnorr_verify, tweaked_key
 from frost.errors import InvalidContributionError, ProtocolError, SessionStateError
 from frost.keys import KeyShare, SignerSet
 from frost.nonces import SecNonce, aggregate, nonce_gen, read_pubnonce
@@ -50,7 +50,7 @@ class SignerSession:
         Raises:
             ValueError: a tweak is out of range, or `rand` is not 32 bytes.
         """
-        tweak_ctx = TweakContext.start(share.key.thresh_pk).apply_all(tweaks)
+        tweak_ctx = tweaked_key(share.key.thresh_pk, tuple(tweaks))
         secnonce, _ = nonce_gen(
             rand,
             secshare=share.secshare,
@@ -157,7 +157,7 @@ class CoordinatorSession:
         """
         _check_nonces(signers, pubnonces)
         points = {i: read_pubnonce(pubnonces[i], i) for i in signers.ids}
-        return cls(signers, signers.tweaked(tweaks), msg, points)
+        return cls(signers, tweaked_key(signers.thresh_pk, tuple(tweaks)), msg, points)
 
     @property
     def missing(self) -> tuple[int, ...]:

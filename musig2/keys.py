@@ -48,7 +48,7 @@ class AggregateKey:
 
     @classmethod
     def of(cls, pubkeys: Sequence[bytes]) -> AggregateKey:
-        """Aggregate keys (33 bytes each) in this order; whoever wants BIP 390's order sorts first (`key_sort`).
+        """Aggregate keys (33 bytes each) in this order; a caller that wants BIP 390's order sorts first (`key_sort`).
 
         Raises:
             InvalidContributionError: one is no point ("pubkey"; names its place).

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 
-from policy.bookings import Booking
+from policy.budget.bookings import Booking
 from policy.quorum import Conditions
 
 
@@ -41,8 +41,9 @@ class Judgement:
     `reasons` holds all of them, strictest first. `booking` is what a partial signature must book, in the same step;
     None when it is not approved. `question` is what the owner is asked, in words; empty unless the owner's answer
     is wanted. `asks_owner` and `asks_people` say whose yes is missing, `number` whether the owner's must come with
-    the number the asking device shows. `wait_until_ms`, on the policy clock, is when to judge again. `notices` are
-    what the owner is to be told, and `freezes` says that this wallet is to be frozen here, in the same step.
+    the number the asking device shows, `unlocked` whether it may come without the passphrase. `wait_until_ms`, on the
+    policy clock, is when to judge again. `notices` are what the owner is to be told, and `freezes` says that this
+    wallet is to be frozen here, in the same step.
     """
 
     outcome: Outcome
@@ -54,6 +55,7 @@ class Judgement:
     asks_owner: bool = False
     asks_people: tuple[str, ...] = ()
     number: bool = False
+    unlocked: bool = False
     wait_until_ms: int | None = None
     notices: tuple[str, ...] = ()
     freezes: bool = False

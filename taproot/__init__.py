@@ -5,7 +5,7 @@ This package knows no policy, no shares and no network, and it is the only one t
 """
 
 from taproot.backend import BackendMissing, require_c_backend
-from taproot.build import Coin, Payment, build_psbt
+from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
 from taproot.cosign import (
     Contribution,
     fill,
@@ -20,29 +20,39 @@ from taproot.cosign import (
 from taproot.describe_psbt import PsbtFacts, inspect_psbt
 from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
 from taproot.final import finalise, finish, finish_transaction
-from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES, decode_psbt
+from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES
+from taproot.invoices import payee_text, read_payee
 from taproot.keys import MAX_EXPRESSION_CHARS, ExtendedKey, WalletKey
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf, leaf_hash
-from taproot.reading import read_spend
+from taproot.locks import Locks
+from taproot.previous import MAX_WITH_PREVIOUS_BYTES, without_previous
+from taproot.reading import FURTHER, read_spend
 from taproot.refusals import REFUSALS, PsbtRefused
-from taproot.scripts import address_to_script, script_to_address, script_type
+from taproot.scripts import address_in, address_to_script, script_to_address, script_type
 from taproot.sighash import signing_tasks
 from taproot.spend import (
+    NODE,
     SIGHASH_ALL,
     SIGHASH_DEFAULT,
     FinalTransaction,
+    Invoice,
     LeafFacts,
     Network,
     OutPoint,
+    SignedTransaction,
     SigningTask,
     Spend,
     SpendInput,
     SpendOutput,
+    Swap,
     TapLeaf,
+    Unproven,
     WalletPath,
+    node_of,
 )
 from taproot.wallet import CHANGE, RECEIVE, Child, PublicWallet, wallet_chain_code
 from taproot.wallet_policy import WalletPolicy, wallet_policy
+from taproot.weights import most_input_weight
 
 __all__ = [
     "require_c_backend",
@@ -53,9 +63,17 @@ __all__ = [
     "SpendInput",
     "SpendOutput",
     "Spend",
+    "Invoice",
+    "Swap",
+    "Unproven",
+    "NODE",
+    "node_of",
+    "read_payee",
+    "payee_text",
     "SigningTask",
     "TapLeaf",
     "LeafFacts",
+    "Locks",
     "ExtendedKey",
     "WalletKey",
     "MAX_EXPRESSION_CHARS",
@@ -75,8 +93,10 @@ __all__ = [
     "RECEIVE",
     "CHANGE",
     "wallet_chain_code",
-    "decode_psbt",
+    "MAX_WITH_PREVIOUS_BYTES",
+    "without_previous",
     "read_spend",
+    "FURTHER",
     "signing_tasks",
     "Contribution",
     "fill",
@@ -92,10 +112,15 @@ __all__ = [
     "finalise",
     "finish",
     "finish_transaction",
+    "SignedTransaction",
     "FinalTransaction",
     "Coin",
     "Payment",
     "build_psbt",
+    "address_in",
+    "name_places",
+    "DUST_SATS",
+    "least_sats",
     "address_to_script",
     "descriptor_scripts",
     "branch_scripts",
@@ -103,6 +128,7 @@ __all__ = [
     "check_own_descriptor",
     "WalletPolicy",
     "wallet_policy",
+    "most_input_weight",
     "script_to_address",
     "script_type",
 ]

@@ -5,7 +5,6 @@ environment variable ECC_NO_LIBSECP256K1. A signer must refuse to start instead.
 """
 
 import wallycore
-from ecc import curves
 
 
 class BackendMissing(RuntimeError):
@@ -21,6 +20,10 @@ def require_c_backend() -> None:
         BackendMissing: the bindings are absent, refused by the environment, or give a wrong answer; or wally
             cannot compute with secp256k1.
     """
+    # What reads PSBTs is loaded now, so that no request waits for it.
+    from btclib_wallet import psbt as _psbt  # noqa: F401
+    from ecc import curves
+
     if not curves.is_libsecp256k1_serving():
         raise BackendMissing(
             "btclib is not using libsecp256k1: install btclib-secp256k1 and unset ECC_NO_LIBSECP256K1"

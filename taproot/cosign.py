@@ -1,19 +1,15 @@
 """PSBT fields for those who sign with us and are no nodes: BIP 371's script paths, BIP 373's MuSig2 rounds.
 
 Nonces and partial signatures are filed, as Bitcoin Core does, under the key that is signed with: the aggregate after
-derivation and TapTweak, or as it stands in the leaf; the list of participants is filed under the aggregate itself
-(docs/adr/0063). What another program wrote and this one does not know is kept.
+derivation and TapTweak, or as it stands in the leaf; the list of participants is filed under the aggregate
+itself. What another program wrote and this one does not know is kept.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any, cast
-
-from btclib.script import Witness
-from btclib_wallet.bip32 import BIP32KeyOrigin
-from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, cast
 
 from curve import schnorr_verify
 from taproot.keys import WalletKey
@@ -23,11 +19,12 @@ from taproot.refusals import PsbtRefused, faults_refused
 from taproot.spend import SIGHASH_ALL, SigningTask, Spend, SpendInput, TapLeaf, WalletPath
 from taproot.wallet import PublicWallet
 
+if TYPE_CHECKING:
+    from btclib_wallet.bip32 import BIP32KeyOrigin
+    from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
+
 MAX_MUSIG2_FIELDS = 512
 """The most nonces, or partial signatures, that one input may carry: eight for each quorum of the largest tree."""
-
-MAX_WAYS = 8
-"""In so many ways (quorums of a tree) may one PSBT carry nonces or partial signatures."""
 
 Way = tuple[WalletKey, Leaf | None]
 """An aggregate key: the wallet's on the key path, or a leaf's only one."""
@@ -103,6 +100,8 @@ def _derivations(
     key: WalletKey, path: WalletPath, hashes: list[bytes]
 ) -> dict[bytes, tuple[list[bytes], BIP32KeyOrigin]]:
     """TAP_BIP32_DERIVATION of a key at an address, and of each participant of an aggregate."""
+    from btclib_wallet.bip32 import BIP32KeyOrigin
+
     fingerprint, prefix = key.key.origin
     child = key.child(path)[0].xonly()
     found = {child: (list(hashes), BIP32KeyOrigin(fingerprint, [*prefix, *key.steps(path)]))}
@@ -120,7 +119,7 @@ def signing_key(key: WalletKey, path: WalletPath, wallet: PublicWallet, leaf: Le
 def read_contributions(
     psbt: bytes, wallet: PublicWallet, spend: Spend, key: WalletKey, leaf: Leaf | None
 ) -> tuple[Contribution, ...]:
-    """What participants of an aggregate key gave so far, in the order of the key; whoever gave nothing is left out.
+    """What participants of an aggregate key gave so far, in the order of the key; the others are left out.
 
     Fields of other aggregates and leaves are not looked at.
 
@@ -138,32 +137,29 @@ def read_contributions(
 def read_ways(
     psbt: bytes, wallet: PublicWallet, spend: Spend, ways: Sequence[Way]
 ) -> tuple[tuple[Contribution, ...], ...]:
-    """As `read_contributions`, for several aggregate keys at once: the PSBT is parsed once.
-
-    Raises:
-        PsbtRefused: as there; also where it carries fields for more than `MAX_WAYS` of them.
-    """
+    """As `read_contributions`, for several aggregate keys at once: the PSBT is parsed once. Raises as there."""
     document = _parse(psbt)
     if len(document.inputs) != len(spend.inputs):
         raise PsbtRefused("musig2-fields", "psbt", "it has not the inputs of that spend")
     for index, one in enumerate(document.inputs):
         if max(len(one.musig2_pub_nonces), len(one.musig2_partial_sigs)) > MAX_MUSIG2_FIELDS:
             raise PsbtRefused("musig2-fields", f"input {index}", "it carries far too many MuSig2 fields")
-    given = [way for way in ways if _is_given(document, wallet, spend, way)]
-    if len(given) > MAX_WAYS:
-        raise PsbtRefused(
-            "musig2-fields", "psbt", f"it carries MuSig2 rounds of more than {MAX_WAYS} quorums"
-        )
-    return tuple(_read_way(document, wallet, spend, *way) if way in given else () for way in ways)
+    given = {way: _Round() for way in dict.fromkeys(ways) if _is_given(document, wallet, spend, way)}
+    # All ways of one input before the next input: what is derived of an address serves them all.
+    for index, (one, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
+        for way, found in given.items():
+            _take(one, index, way[0], _suffix(wallet, coin, *way), found)
+    return tuple(_read_round(way[0], given[way], len(spend.inputs)) if way in given else () for way in ways)
 
 
 def _is_given(document: Psbt, wallet: PublicWallet, spend: Spend, way: Way) -> bool:
-    """Whether anything of an aggregate stands in the PSBT: looked for where all of it must be, in the first input."""
-    key, leaf = way
-    one, suffix = document.inputs[0], _suffix(wallet, spend.inputs[0], key, leaf)
+    """Whether anybody gave anything to an aggregate: looked for where all of it must be, in the first input.
+
+    A list of participants alone is none: Bitcoin Core writes those of every aggregate of the descriptor.
+    """
+    one, suffix = document.inputs[0], _suffix(wallet, spend.inputs[0], *way)
     filed = {*one.musig2_pub_nonces, *one.musig2_partial_sigs}
-    listed = key.key.public_key in one.musig2_participant_pub_keys
-    return listed or any(participant + suffix in filed for participant in _participants(key))
+    return any(participant + suffix in filed for participant in _participants(way[0]))
 
 
 def _suffix(wallet: PublicWallet, coin: SpendInput, key: WalletKey, leaf: Leaf | None) -> bytes:
@@ -172,36 +168,43 @@ def _suffix(wallet: PublicWallet, coin: SpendInput, key: WalletKey, leaf: Leaf |
     return signing_key(key, path, wallet, leaf) + (b"" if leaf is None else wallet.leaf_at(path, leaf).hash)
 
 
-def _read_way(
-    document: Psbt, wallet: PublicWallet, spend: Spend, key: WalletKey, leaf: Leaf | None
-) -> tuple[Contribution, ...]:
-    nonces: dict[bytes, list[bytes]] = {}
-    psigs: dict[bytes, list[bytes]] = {}
-    for index, (one, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
-        listed = one.musig2_participant_pub_keys.get(key.key.public_key)
-        if listed is not None and list(listed) != _participants(key):
-            raise PsbtRefused(
-                "musig2-fields", f"input {index}", "its list of participants is not the wallet's"
-            )
-        suffix = _suffix(wallet, coin, key, leaf)
-        for participant in _participants(key):
-            nonce = one.musig2_pub_nonces.get(participant + suffix)
-            psig = one.musig2_partial_sigs.get(participant + suffix)
-            if nonce is not None:
-                nonces.setdefault(participant, []).append(bytes(nonce))
-            if psig is not None:
-                psigs.setdefault(participant, []).append(bytes(psig))
+@dataclass(frozen=True, slots=True)
+class _Round:
+    """What stands in the inputs of one aggregate: by participant, its nonces and partial signatures."""
+
+    nonces: dict[bytes, list[bytes]] = field(default_factory=dict)
+    psigs: dict[bytes, list[bytes]] = field(default_factory=dict)
+
+
+def _take(one: PsbtIn, index: int, key: WalletKey, suffix: bytes, found: _Round) -> None:
+    """Add what an input carries; refused as soon as somebody's nonce is missing, so that no more is derived for it."""
+    listed = one.musig2_participant_pub_keys.get(key.key.public_key)
+    if listed is not None and list(listed) != _participants(key):
+        raise PsbtRefused("musig2-fields", f"input {index}", "its list of participants is not the wallet's")
+    for participant in _participants(key):
+        nonce = one.musig2_pub_nonces.get(participant + suffix)
+        psig = one.musig2_partial_sigs.get(participant + suffix)
+        if nonce is not None:
+            found.nonces.setdefault(participant, []).append(bytes(nonce))
+        if psig is not None:
+            found.psigs.setdefault(participant, []).append(bytes(psig))
+        if len(found.nonces.get(participant, ())) not in {0, index + 1}:
+            who = f"participant {participant.hex()}"
+            raise PsbtRefused("musig2-fields", who, "its nonces stand in some inputs only")
+
+
+def _read_round(key: WalletKey, found: _Round, count: int) -> tuple[Contribution, ...]:
     return tuple(
-        _checked(participant, nonces.get(participant, []), psigs.get(participant, []), len(spend.inputs))
+        _checked(participant, found.nonces.get(participant, []), found.psigs.get(participant, []), count)
         for participant in _participants(key)
-        if participant in nonces or participant in psigs
+        if participant in found.nonces or participant in found.psigs
     )
 
 
 def _checked(public_key: bytes, nonces: list[bytes], psigs: list[bytes], count: int) -> Contribution:
     who = f"participant {public_key.hex()}"
-    if len(nonces) != count:
-        raise PsbtRefused("musig2-fields", who, f"its nonces stand in {len(nonces)} of {count} inputs")
+    if not nonces:
+        raise PsbtRefused("musig2-fields", who, "it gave partial signatures without nonces")
     if psigs and len(psigs) != count:
         raise PsbtRefused(
             "musig2-fields", who, f"its partial signatures stand in {len(psigs)} of {count} inputs"
@@ -287,7 +290,7 @@ def write_script_signatures(
 def read_signatures(psbt: bytes, tasks: Sequence[SigningTask]) -> tuple[tuple[bytes, ...], ...] | None:
     """The whole signatures of every input, as `finish` takes them; None where an input has none, or too few.
 
-    Whoever signs last may have joined the signatures itself, and finished the witness. Nothing is verified here.
+    The last signer may have joined the signatures itself, and finished the witness. Nothing is verified here.
 
     Args:
         tasks: what was to be signed.
@@ -326,6 +329,8 @@ def strip(psbt: bytes) -> bytes:
     Raises:
         PsbtRefused: it cannot be read.
     """
+    from btclib.script import Witness
+
     document = _parse(psbt)
     for one in document.inputs:
         one.musig2_pub_nonces, one.musig2_partial_sigs = {}, {}

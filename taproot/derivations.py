@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-
-from btclib_wallet.bip32 import BIP32KeyOrigin
+from typing import TYPE_CHECKING
 
 from taproot.keys import HARDENED, ExtendedKey, WalletKey
 from taproot.refusals import PsbtRefused
 from taproot.spend import WalletPath
 from taproot.wallet import BRANCHES, PublicWallet
 
-Origins = Mapping[bytes, tuple[list[bytes], BIP32KeyOrigin]]
-"""TAP_BIP32_DERIVATION as it was read: by x-only key, leaf hashes and key origin."""
+if TYPE_CHECKING:
+    from btclib_wallet.bip32 import BIP32KeyOrigin
+
+    Origins = Mapping[bytes, tuple[list[bytes], BIP32KeyOrigin]]
+    """TAP_BIP32_DERIVATION as it was read: by x-only key, leaf hashes and key origin."""
 
 
 def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPath | None:
@@ -27,7 +29,7 @@ def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPa
         meanings = _meanings(wallet, *entry)
         if not meanings:
             continue
-        right = [path for known, path in meanings if _is(known, path, key)]
+        right = [path for known, path in meanings if _is(wallet, known, path, key)]
         if not right:
             raise PsbtRefused("wrong-derivation", where, "a key of this wallet is said to be another there")
         paths.update((path, tuple(leaves)) for path in right if path is not None)
@@ -63,12 +65,16 @@ def _meanings(wallet: PublicWallet, fingerprint: bytes, path: tuple[int, ...]) -
                 found.append((known, None))
         elif len(rest) == 2 and rest[0] in known.branches and rest[1] < HARDENED:
             found.append((known, WalletPath(BRANCHES[known.branches.index(rest[0])], rest[1])))
-        else:
+        elif known.participants or known == wallet.key:
             found.append((known, None))
+        # Else it is a participant's own key, of which nothing rests on the hint; Bitcoin Core 31 writes its path twice.
     return found
 
 
-def _is(known: WalletKey | ExtendedKey, path: WalletPath | None, key: bytes) -> bool:
+def _is(wallet: PublicWallet, known: WalletKey | ExtendedKey, path: WalletPath | None, key: bytes) -> bool:
     if isinstance(known, ExtendedKey):
         return known.public_key[1:] == key
-    return path is not None and known.child(path)[0].xonly() == key
+    if path is None:
+        return False
+    # What stands on the key path was derived with the address, or will be needed with it.
+    return key == (wallet.internal_key(path) if known is wallet.key else known.child(path)[0].xonly())

@@ -1,17 +1,23 @@
-"""What a PSBT is, for people and programs: amounts, places, and who has given what so far. It proves nothing."""
+"""What a PSBT is, for people and programs: amounts, places, and who has given what so far. Only swaps are proven."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
-from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
-
-from taproot.framing import read_frame
+from taproot.framing import Map, read_frame
+from taproot.locks import Locks
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.scripts import describe_script
-from taproot.spend import Network, WalletPath
+from taproot.spend import Network, SpendOutput, Swap, Unproven, WalletPath
+from taproot.swap_fields import MOST_SWAPS, is_about_swap, locked_in, proven
 from taproot.wallet import PublicWallet
+from taproot.weights import least_vsize
+
+if TYPE_CHECKING:
+    from btclib_wallet.psbt import PsbtIn, PsbtOut
 
 PathOf = Callable[[bytes], WalletPath | None]
 
@@ -35,6 +41,7 @@ class InputFacts:
     script_signatures: int
     key_signature: bool
     final: bool
+    refund: Swap | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +52,13 @@ class OutputFacts:
     address: str | None
     script: bytes
     path: WalletPath | None
+    swap: Swap | None = None
+    unproven: Unproven | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class PsbtFacts:
-    """A whole PSBT; `fee_sats` is None where an amount is missing."""
+    """A whole PSBT; `fee_sats` is None where an amount is missing, `vsize` is the least that it has once signed."""
 
     version: int
     txid_hex: str
@@ -58,6 +67,17 @@ class PsbtFacts:
     inputs: tuple[InputFacts, ...]
     outputs: tuple[OutputFacts, ...]
     fee_sats: int | None
+    vsize: int
+
+    @property
+    def sent_sats(self) -> int:
+        """What goes to others, or to whom nobody here knows."""
+        return sum(one.amount_sats for one in self.outputs if one.path is None)
+
+    @property
+    def locks(self) -> Locks:
+        """Until when it cannot be mined."""
+        return Locks.of(self.tx_version, self.locktime, [one.sequence for one in self.inputs])
 
     @property
     def stage(self) -> str:
@@ -90,6 +110,8 @@ def inspect_psbt(
     Raises:
         PsbtRefused: it is not a PSBT, or one larger than this program reads.
     """
+    from btclib_wallet.psbt import Psbt
+
     frame = read_frame(psbt)
     with faults_refused("malformed", "psbt", "it cannot be read"):
         parsed = Psbt.parse(psbt, check_validity=False)
@@ -99,14 +121,28 @@ def inspect_psbt(
                 return None
             return wallet.find(script, next_receive=next_receive, next_change=next_change)
 
-        inputs = tuple(_input(one, network, path_of) for one in parsed.inputs)
-        outputs = tuple(_output(one, network, path_of) for one in parsed.outputs)
+        prover = wallet if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) <= MOST_SWAPS else None
+        inputs = tuple(
+            replace(_input(one, network, path_of), refund=_refund(one, fields, prover))
+            for one, fields in zip(parsed.inputs, frame.inputs, strict=True)
+        )
+        outputs = tuple(
+            _with_swap(_output(one, network, path_of), fields, prover)
+            for one, fields in zip(parsed.outputs, frame.outputs, strict=True)
+        )
         amounts = [one.amount_sats for one in inputs]
         known = [amount for amount in amounts if amount is not None]
         fee = sum(known) - sum(one.amount_sats for one in outputs) if len(known) == len(amounts) else None
         tx = parsed.tx
         return PsbtFacts(
-            frame.version, bytes(tx.id).hex(), parsed.tx_version, parsed.lock_time, inputs, outputs, fee
+            version=frame.version,
+            txid_hex=bytes(tx.id).hex(),
+            tx_version=parsed.tx_version,
+            locktime=parsed.lock_time,
+            inputs=inputs,
+            outputs=outputs,
+            fee_sats=fee,
+            vsize=least_vsize(bytes(tx.serialize(include_witness=False, check_validity=False)), len(inputs)),
         )
 
 
@@ -136,3 +172,22 @@ def _output(one: PsbtOut, network: Network, path_of: PathOf) -> OutputFacts:
         raise PsbtRefused("missing-field", "psbt", "an output has no script or no amount")
     script = bytes(one.script_pub_key)
     return OutputFacts(one.amount, describe_script(script, network)[1], script, path_of(script))
+
+
+def _refund(one: PsbtIn, fields: Map, wallet: PublicWallet | None) -> Swap | None:
+    if wallet is not None and one.witness_utxo is not None and is_about_swap(fields):
+        with suppress(PsbtRefused):
+            return locked_in(fields, bytes(one.witness_utxo.script_pub_key.script), wallet, "psbt")
+    return None
+
+
+def _with_swap(one: OutputFacts, fields: Map, wallet: PublicWallet | None) -> OutputFacts:
+    if not is_about_swap(fields):
+        return one
+    if wallet is None:
+        return replace(
+            one, unproven=Unproven("swap-output", "its wallet is not here, or it is one of too many")
+        )
+    plain = SpendOutput(0, one.amount_sats, one.script, one.address, "p2tr", one.path)
+    found = proven(plain, fields, wallet, by_recovery=False)
+    return replace(one, swap=found.swap, unproven=found.unproven)

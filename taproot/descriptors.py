@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+import json
 import re
-
-from btclib_wallet.descriptors import multipath_descriptors, parse, strip_checksum
 
 from taproot.spend import Network, WalletPath
 from taproot.wallet import BRANCHES, PublicWallet
@@ -19,6 +18,9 @@ _PRIVATE_KEY = re.compile(
     r"(?<![0-9A-Za-z])(?:[a-zA-Z]prv|[59KLc][1-9A-HJ-NP-Za-km-z]{50,51}(?![0-9A-Za-z]))"
 )
 """An extended private key (BIP 32) or one in wallet import format: where a key begins, not anywhere in it."""
+_DESCRIPTOR = re.compile(r"[^#]+(?:#.{8})?")
+"""One descriptor and its checksum, of several without anything between them."""
+
 _MAX_DEPTH = 64
 _MAX_STEPS = 2
 
@@ -51,6 +53,8 @@ def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[b
     Raises:
         ValueError: as `descriptor_scripts`.
     """
+    from btclib_wallet.descriptors import multipath_descriptors, strip_checksum
+
     if len(text) > MAX_DESCRIPTOR_CHARS or not text.isascii():
         raise ValueError("it is too long, or not plain text")
     if _PRIVATE_KEY.search(text):
@@ -72,6 +76,8 @@ def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[b
 
 
 def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
+    from btclib_wallet.descriptors import parse
+
     descriptor = parse(text, network.value)
     if not descriptor.is_ranged:
         raise ValueError("it has no range (`/*`)")
@@ -79,26 +85,54 @@ def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
 
 
 def same_wallet(wallet: PublicWallet, text: str, count: int = 3) -> str | None:
-    """In what a descriptor differs from a wallet, in one sentence; None when both give the same first addresses.
+    """In what descriptors differ from a wallet, in one sentence; None when they give the same first addresses.
 
     Args:
-        text: one descriptor with both branches, or one for each branch, one a line, receiving first.
+        text: one descriptor with both branches, or one for each branch, receiving first; as people write them down,
+            or as Bitcoin Core (`listdescriptors`) and Sparrow save them.
         count: how many addresses of each branch are compared.
 
     Raises:
         ValueError: as `branch_scripts`.
     """
-    lines = text.split()
-    if not 1 <= len(lines) <= len(BRANCHES):
+    listed = _listed(text)
+    whole = [[one] for one in listed if "<" in one]
+    halves = [one for one in listed if "<" not in one]
+    if not listed or len(whole) > 1 or len(halves) > len(BRANCHES):
         raise ValueError("give one descriptor, or one for each branch")
-    found = [scripts for line in lines for scripts in branch_scripts(line, range(count), wallet.network)]
-    if len(found) > len(BRANCHES):
-        raise ValueError("give one descriptor, or one for each branch")
+    differences = (_difference(wallet, group, count) for group in (*whole, halves) if group)
+    return next((difference for difference in differences if difference), None)
+
+
+def _difference(wallet: PublicWallet, descriptors: list[str], count: int) -> str | None:
+    found = [scripts for one in descriptors for scripts in branch_scripts(one, range(count), wallet.network)]
     for branch, scripts in zip(BRANCHES, found, strict=False):
         for index, script in enumerate(scripts):
             if script != wallet.script(WalletPath(branch, index)):
                 return f"at {WalletPath(branch, index)} it has another address"
     return None if len(found) == len(BRANCHES) else "it says nothing of the change addresses"
+
+
+def _listed(text: str) -> list[str]:
+    """The descriptors in a text: lines with remarks (`# ...`) as Sparrow writes them, or JSON."""
+    if text.lstrip().startswith("{"):
+        return _in_json(text)
+    lines = (line.strip() for line in text.splitlines())
+    joined = "".join("".join(line.split()) for line in lines if not line.startswith("#"))
+    return _DESCRIPTOR.findall(joined)
+
+
+def _in_json(text: str) -> list[str]:
+    """The Taproot descriptors that Bitcoin Core derives addresses from, receiving first; or the one in a backup."""
+    try:
+        found = json.loads(text)
+        if "descriptor" in found:
+            return [str(found["descriptor"])]
+        listed = [one for one in found["descriptors"] if one["desc"].startswith("tr(")]
+        used = [one for one in listed if one.get("active")] or listed
+        return [one["desc"] for one in sorted(used, key=lambda one: (bool(one.get("internal")), one["desc"]))]
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        raise ValueError("this is JSON without descriptors in it (`listdescriptors` prints them)") from None
 
 
 def check_own_descriptor(wallet: PublicWallet, count: int = 3) -> None:

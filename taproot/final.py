@@ -4,12 +4,12 @@ The transaction is put together from the PSBT, read back from its bytes, and com
 signature is verified by BIP 340 under the key in the script it spends.
 """
 
+from __future__ import annotations
+
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import wallycore
-from btclib.script import Witness
-from btclib.tx import Tx
-from btclib_wallet.psbt import Psbt, extract_tx
 
 from curve import schnorr_verify
 from taproot.leaves import Leaf
@@ -18,6 +18,12 @@ from taproot.refusals import PsbtRefused, faults_refused
 from taproot.sighash import signing_tasks
 from taproot.spend import SIGHASH_DEFAULT, FinalTransaction, SigningTask, Spend, SpendInput
 from taproot.wallet import PublicWallet
+
+if TYPE_CHECKING:
+    from btclib_wallet.psbt import Psbt
+
+_WITH_WITNESSES = b"\x00\x01"
+"""Marker and flag (BIP 144)."""
 
 Signatures = Sequence[Sequence[bytes]]
 """For each input its signatures (64 bytes): one, or one place for each key of a leaf, empty where it does not sign."""
@@ -55,12 +61,14 @@ def finalise(
 def finish(
     psbt: bytes, spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures
 ) -> FinalTransaction:
-    """Finish a PSBT that has been read: as `finalise`, for whoever kept what reading it gave.
+    """Finish a PSBT that has been read: as `finalise`, for a caller that kept what reading it gave.
 
     Args:
         spend: what `read_spend` gave for exactly these bytes.
         tasks: what `signing_tasks` gave for them.
     """
+    from btclib_wallet.psbt import Psbt
+
     witnesses = _witnesses(spend, tasks, signatures)
     with faults_refused("wrong-final", "psbt", "it cannot be finished"):
         # The rules of `read_spend` held for these very bytes; what comes out is verified below.
@@ -70,19 +78,19 @@ def finish(
 
 
 def finish_transaction(spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures) -> bytes:
-    """The transaction alone, verified whole: as `finish`, for whoever needs no PSBT and so need not read it again.
+    """The transaction alone, verified whole: as `finish`, for a caller that needs no PSBT, so none is read again.
 
     Raises:
         PsbtRefused: "wrong-signature" or "wrong-final".
         ValueError: not as many signatures as are needed.
     """
+    from btclib.script import Witness
+
     witnesses = _witnesses(spend, tasks, signatures)
     with faults_refused("wrong-final", "transaction", "it cannot be finished"):
-        # Whether it is valid is asked below, of the bytes as they come out.
-        unsigned = Tx.parse(spend.unsigned_tx, check_validity=False)
-        for one, witness in zip(unsigned.vin, witnesses, strict=True):
-            one.script_witness = Witness(list(witness))
-        tx = bytes(unsigned.serialize(include_witness=True, check_validity=False))
+        given = b"".join(bytes(Witness(list(witness)).serialize()) for witness in witnesses)
+        version, rest, lock_time = spend.unsigned_tx[:4], spend.unsigned_tx[4:-4], spend.unsigned_tx[-4:]
+        tx = version + _WITH_WITNESSES + rest + given + lock_time
         _verify(tx, spend, tasks)
     return tx
 
@@ -117,6 +125,9 @@ def _item(sighash_type: int, signature: bytes) -> bytes:
 
 def _put_together(psbt: Psbt, witnesses: tuple[tuple[bytes, ...], ...]) -> tuple[bytes, bytes]:
     """The finalised PSBT and the extracted transaction (BIP 174, finalizer and extractor)."""
+    from btclib.script import Witness
+    from btclib_wallet.psbt import extract_tx
+
     for one, witness in zip(psbt.inputs, witnesses, strict=True):
         one.final_script_witness = Witness(list(witness))
         # A finalizer leaves the UTXO, the final witness and what it does not know.
@@ -139,6 +150,8 @@ def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
     Raises:
         PsbtRefused: "wrong-final" or "wrong-signature".
     """
+    from btclib.tx import Tx
+
     read = Tx.parse(tx)  # which asserts that it is valid
     stripped = bytes(read.serialize(include_witness=False, check_validity=False))
     second = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)

@@ -4,15 +4,19 @@ Every length is checked against what is left before anything is kept, so a count
 maps also serve as a second reading, which the library's reading must match.
 """
 
-from base64 import b64decode
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from taproot.refusals import PsbtRefused
 from taproot.spend import MAX_MONEY_SATS
 
 MAX_PSBT_BYTES = 512 * 1024
-MAX_INPUTS = 250
-MAX_OUTPUTS = 1000
+MAX_INPUTS = 1_700
+MAX_OUTPUTS = 3_200
+"""About what a standard transaction of 100,000 vB holds."""
+
+MAX_FIELDS = MAX_PSBT_BYTES // 3
+"""As many keys with values as fit into the largest PSBT: a longer file may only have longer ones."""
 
 _MAGIC = b"psbt\xff"
 _GLOBAL_UNSIGNED_TX = b"\x00"
@@ -47,6 +51,7 @@ class Cursor:
         self._data = data
         self._at = 0
         self.where = where
+        self.fields = 0
 
     @property
     def left(self) -> int:
@@ -80,34 +85,18 @@ class Cursor:
         return self.take(self.compact_size())
 
 
-def decode_psbt(data: bytes) -> bytes:
-    """The PSBT in a file, which may hold its bytes or the same in base64.
-
-    Raises:
-        PsbtRefused: "too-large", or "malformed" where it is neither.
-    """
-    if data.startswith(_MAGIC):
-        return data
-    if len(data) > 2 * MAX_PSBT_BYTES:
-        raise PsbtRefused("too-large", "psbt", f"the file has {len(data)} bytes, too many for a PSBT")
-    try:
-        decoded = b64decode(b"".join(data.split()), validate=True)
-    except ValueError:
-        decoded = b""
-    if not decoded.startswith(_MAGIC):
-        raise PsbtRefused("malformed", "psbt", "it is neither a PSBT nor one in base64")
-    return decoded
-
-
-def read_frame(psbt: bytes) -> Frame:
+def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
     """Split a PSBT (bytes, version 0 or 2) into its maps.
+
+    Args:
+        most: how many bytes it may have.
 
     Raises:
         PsbtRefused: too large, malformed, trailing bytes, a duplicate key, a non-canonical number, an unknown
             version or a missing count.
     """
-    if len(psbt) > MAX_PSBT_BYTES:
-        raise PsbtRefused("too-large", "psbt", f"it has {len(psbt)} bytes, at most {MAX_PSBT_BYTES} are read")
+    if len(psbt) > most:
+        raise PsbtRefused("too-large", "psbt", f"it has {len(psbt)} bytes, at most {most} are read")
     cursor = Cursor(psbt, "psbt")
     if not psbt.startswith(_MAGIC):
         raise PsbtRefused("malformed", "psbt", "it does not start with the PSBT magic")
@@ -137,7 +126,26 @@ def _read_map(cursor: Cursor, where: str) -> Map:
         if key in found:
             raise PsbtRefused("duplicate-key", where, f"a key of type 0x{key[:1].hex()} appears twice")
         found[key] = cursor.sized()
+        cursor.fields += 1
+        if cursor.fields > MAX_FIELDS:
+            raise PsbtRefused("too-large", where, f"more than {MAX_FIELDS} fields stand in the PSBT")
     return found
+
+
+def write_frame(maps: Iterable[Map]) -> bytes:
+    """A PSBT of these maps, in order: the global one, those of the inputs, those of the outputs."""
+    return _MAGIC + b"".join(
+        b"".join(sized(key) + sized(value) for key, value in one.items()) + b"\x00" for one in maps
+    )
+
+
+def sized(data: bytes) -> bytes:
+    """Bytes behind their own length, a compact size number."""
+    size = len(data)
+    if size < 0xFD:
+        return bytes([size]) + data
+    width, mark = (2, 0xFD) if size < 1 << 16 else (4, 0xFE)
+    return bytes([mark]) + size.to_bytes(width, "little") + data
 
 
 def _read_version(global_map: Map) -> int:

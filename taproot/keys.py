@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
-from btclib.hashes import hash160
-from btclib.network import NETWORKS
-from btclib_wallet.bip32 import BIP32KeyData
+import wallycore
 
 from curve import Point, Tweak, bip32_tweak
 from taproot.spend import Network, WalletPath
+
+if TYPE_CHECKING:
+    from btclib_wallet.bip32 import BIP32KeyData
 
 HARDENED = 1 << 31
 MAX_EXPRESSION_CHARS = 400
@@ -58,7 +60,7 @@ class ExtendedKey:
     @property
     def fingerprint(self) -> bytes:
         """The first four bytes of this key's own HASH160."""
-        return bytes(hash160(self.public_key)[:4])
+        return bytes(wallycore.hash160(self.public_key)[:4])
 
     @property
     def point(self) -> Point:
@@ -67,9 +69,10 @@ class ExtendedKey:
 
     def xpub(self, network: Network) -> str:
         """The base58 form (BIP 32)."""
-        prefix = NETWORKS[network.value].bip32_pub
-        data = BIP32KeyData(prefix, self.depth, self.parent, self.number, self.chain_code, self.public_key)
-        return data.b58encode()
+        place = bytes([self.depth]) + self.parent + self.number.to_bytes(4)
+        return str(
+            wallycore.base58check_from_bytes(_version(network) + place + self.chain_code + self.public_key)
+        )
 
     def expression(self, network: Network, *, origin: bool = True) -> str:
         """The key as a descriptor writes it, with its origin: `[fingerprint/path]xpub`."""
@@ -95,7 +98,7 @@ class ExtendedKey:
         if found is None:
             raise ValueError("an extended public key looks like [fingerprint/48h/1h/0h]xpub..., without /*")
         data = _decoded(found["xpub"])
-        if data.version != NETWORKS[network.value].bip32_pub:
+        if data.version != _version(network):
             raise ValueError(f"that extended key is not one of {network.value}")
         steps = tuple(_step(step) for step in (found["path"] or "").split("/")[1:])
         if found["fingerprint"] is None and data.depth:
@@ -163,6 +166,11 @@ class WalletKey:
         return f"{key}/{step}/*"
 
 
+def _version(network: Network) -> bytes:
+    """What makes the base58 form begin with `xpub` or `tpub` (BIP 32)."""
+    return bytes.fromhex("0488b21e" if network is Network.MAINNET else "043587cf")
+
+
 def _step(text: str) -> int:
     number = int(text.rstrip("h'"))
     if number >= HARDENED:
@@ -171,6 +179,8 @@ def _step(text: str) -> int:
 
 
 def _decoded(xpub: str) -> BIP32KeyData:
+    from btclib_wallet.bip32 import BIP32KeyData
+
     try:
         return BIP32KeyData.b58decode(xpub)
     except Exception:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from curve import Point, Tweak, tagged_hash
+from taproot.framing import sized
 from taproot.keys import WalletKey
 from taproot.spend import Network, WalletPath
 
@@ -116,11 +117,7 @@ class LeafChild:
 
 def leaf_hash(script: bytes) -> bytes:
     """The hash of a tapscript leaf (BIP 341, leaf version 0xc0)."""
-    return tagged_hash("TapLeaf", bytes([LEAF_VERSION]), _compact_size(len(script)), script)
-
-
-def _compact_size(size: int) -> bytes:
-    return bytes([size]) if size < 0xFD else b"\xfd" + size.to_bytes(2, "little")
+    return tagged_hash("TapLeaf", bytes([LEAF_VERSION]), sized(script))
 
 
 def _number(value: int) -> bytes:

@@ -1,14 +1,43 @@
-"""Whether a transaction reaches the lock time of the leaf by which it spends (BIP 65, 68, 112)."""
+"""Until when a transaction is locked, and whether it reaches the lock time of its leaf (BIP 65, 68, 112)."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf
 from taproot.refusals import PsbtRefused
 
 _DISABLED = 1 << 31
 _FINAL = 0xFFFFFFFF
+_VALUE = 0xFFFF
+_UNIT_S = 512
+
+
+@dataclass(frozen=True, slots=True)
+class Locks:
+    """What keeps a transaction out of the chain; 0 where there is no such lock.
+
+    It can be mined after block `height` and after `time_s` (since 1970), once each of its coins is `coin_blocks` and
+    `coin_s` seconds old.
+    """
+
+    height: int = 0
+    time_s: int = 0
+    coin_blocks: int = 0
+    coin_s: int = 0
+
+    @classmethod
+    def of(cls, version: int, locktime: int, sequences: Sequence[int]) -> Locks:
+        """The locks of a transaction with these sequences: final ones switch its lock time off."""
+        absolute = 0 if all(sequence == _FINAL for sequence in sequences) else locktime
+        relative = [one for one in sequences if version >= 2 and not one & _DISABLED]
+        return cls(
+            height=absolute if absolute < AFTER_IS_TIME else 0,
+            time_s=absolute if absolute >= AFTER_IS_TIME else 0,
+            coin_blocks=max((one & _VALUE for one in relative if not one & OLDER_IS_TIME), default=0),
+            coin_s=max((_UNIT_S * (one & _VALUE) for one in relative if one & OLDER_IS_TIME), default=0),
+        )
 
 
 def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence[int]) -> None:
@@ -38,4 +67,4 @@ def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence
 
 def _reaches(sequence: int, older: int) -> bool:
     same_unit = (sequence & OLDER_IS_TIME) == (older & OLDER_IS_TIME)
-    return not sequence & _DISABLED and same_unit and (sequence & 0xFFFF) >= (older & 0xFFFF)
+    return not sequence & _DISABLED and same_unit and (sequence & _VALUE) >= (older & _VALUE)

@@ -5,15 +5,15 @@ wallet itself. A derivation field only says where to look. A field that lies is 
 the truth would have been harmless: whoever built the PSBT is mistaken about this wallet, or lying.
 """
 
+from __future__ import annotations
+
 from dataclasses import dataclass
 from hashlib import sha256
-
-from btclib.tx import Tx
-from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
+from typing import TYPE_CHECKING
 
 from taproot.derivations import claimed_path, claims_wallet
 from taproot.framing import Frame, Map, read_frame
-from taproot.leaves import LEAF_VERSION, Leaf
+from taproot.leaves import AFTER_IS_TIME, LEAF_VERSION, Leaf
 from taproot.locks import check_lock_time
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.scripts import describe_script
@@ -27,9 +27,16 @@ from taproot.spend import (
     SpendInput,
     SpendOutput,
     WalletPath,
+    node_of,
 )
+from taproot.swap_fields import MOST_SWAPS, TERMS, is_about_swap, locked_in, proven
+from taproot.swaps import SWAPS
 from taproot.wallet import PublicWallet
 from taproot.weights import signed_vsizes
+
+if TYPE_CHECKING:
+    from btclib.tx import Tx
+    from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
 
 _IN_WITNESS_UTXO = b"\x01"
 _IN_SIGHASH_TYPE = b"\x03"
@@ -51,6 +58,14 @@ class Document:
     unsigned_tx: bytes
 
 
+FURTHER = 20_000
+"""So far beyond the addresses that it watches a wallet spends a coin whose place the PSBT names.
+
+Whoever reads may not know how many addresses were handed out, and no money may be lost with that. A coin that is
+further away would move the addresses that are watched out of everybody's sight.
+"""
+
+
 @dataclass(frozen=True, slots=True)
 class _Door:
     """Whose PSBT it must be, by which recovery leaf it spends, and how far ahead to look."""
@@ -63,9 +78,9 @@ class _Door:
     def find(self, script: bytes) -> WalletPath | None:
         return self.wallet.find(script, next_receive=self.next_receive, next_change=self.next_change)
 
-    def within_gap(self, path: WalletPath) -> bool:
+    def within_gap(self, path: WalletPath, *, further: int = 0) -> bool:
         end = self.wallet.gap_end(path.branch, next_receive=self.next_receive, next_change=self.next_change)
-        return path.index < end
+        return path.index < end + further
 
 
 def read_spend(
@@ -88,12 +103,12 @@ def read_spend(
     """
     document = read_document(psbt, SCRIPT_SIGNATURES if leaf is not None and leaf.is_multi else frozenset())
     door = _Door(wallet, leaf, next_receive, next_change)
-    inputs = tuple(_read_input(door, i, one) for i, one in enumerate(document.psbt.inputs))
-    outputs = tuple(_read_output(door, i, one) for i, one in enumerate(document.psbt.outputs))
+    inputs, outputs = _read_all(door, document)
     with faults_refused("malformed", "psbt", "its lock times cannot be met together"):
         locktime = document.psbt.lock_time
     if leaf is not None:
         check_lock_time(leaf, document.psbt.tx_version, locktime, [coin.sequence for coin in inputs])
+    _check_refund(inputs, locktime, leaf)
     least, most = signed_vsizes(document.unsigned_tx, inputs, wallet, leaf)
     return Spend(
         network=wallet.network,
@@ -109,6 +124,31 @@ def read_spend(
         most_vsize=most,
         leaf=None if leaf is None else _facts(leaf),
     )
+
+
+def _read_all(door: _Door, document: Document) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
+    frame = document.frame
+    if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) > MOST_SWAPS:
+        raise PsbtRefused("too-large", "psbt", f"it is about more than {MOST_SWAPS} swaps")
+    inputs = tuple(_read_input(door, i, one, frame.inputs[i]) for i, one in enumerate(document.psbt.inputs))
+    outputs = (_read_output(door, i, one) for i, one in enumerate(document.psbt.outputs))
+    return inputs, tuple(
+        proven(one, fields, door.wallet, by_recovery=door.leaf is not None) if is_about_swap(fields) else one
+        for one, fields in zip(outputs, frame.outputs, strict=True)
+    )
+
+
+def _check_refund(inputs: tuple[SpendInput, ...], locktime: int, leaf: Leaf | None) -> None:
+    """A refund spends nothing but lockups, and is valid once its height has come (BIP 65)."""
+    timeouts = [coin.refund.timeout for coin in inputs if coin.refund is not None]
+    if not timeouts:
+        return
+    if len(timeouts) != len(inputs) or leaf is not None:
+        raise PsbtRefused(
+            "script-path", "psbt", "a refund spends locked coins alone, and by no recovery leaf"
+        )
+    if not max(timeouts) <= locktime < AFTER_IS_TIME or any(coin.sequence == 0xFFFFFFFF for coin in inputs):
+        raise PsbtRefused("script-path", "psbt", f"a refund must be locked until block {max(timeouts)}")
 
 
 def _facts(leaf: Leaf) -> LeafFacts:
@@ -164,6 +204,8 @@ def _check_fields(fields: Map, where: str, signatures: frozenset[int]) -> None:
 
 
 def _parse(psbt: bytes) -> tuple[Psbt, bytes]:
+    from btclib_wallet.psbt import Psbt
+
     with faults_refused("malformed", "psbt", "it cannot be read"):
         # Its rules across fields wait until ours have run, which have codes of their own.
         parsed = Psbt.parse(psbt, check_validity=False)
@@ -206,22 +248,12 @@ def _check_distinct(outpoints: tuple[bytes, ...]) -> None:
         seen.add(outpoint)
 
 
-def _read_input(door: _Door, index: int, one: PsbtIn) -> SpendInput:
+def _read_input(door: _Door, index: int, one: PsbtIn, fields: Map) -> SpendInput:
     where = f"input {index}"
     assert one.witness_utxo is not None
     script = bytes(one.witness_utxo.script_pub_key.script)
-    path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
-    if path is None:
-        path = door.find(script)
-    elif door.wallet.script(path) != script:
-        raise PsbtRefused("wrong-derivation", where, f"the wallet's script at {path} is another")
-    elif not door.within_gap(path):
-        raise PsbtRefused("input-beyond-gap", where, f"{path} is further ahead than the wallet looks")
-    if path is None:
-        raise PsbtRefused("foreign-input", where, "this wallet does not derive its script")
-    if one.taproot_internal_key not in (b"", door.wallet.internal_key(path)):
-        raise PsbtRefused("wrong-derivation", where, "its internal key is not the wallet's")
-    _check_leaves(door.wallet, path, one, where)
+    refund = locked_in(fields, script, door.wallet, where) if TERMS in fields else None
+    path = _own_path(door, one, script, where) if refund is None else WalletPath(SWAPS, refund.index)
     return SpendInput(
         outpoint=OutPoint(one.previous_tx_id[::-1], one.output_index or 0),
         amount_sats=_amount(one.witness_utxo.value, where),
@@ -229,7 +261,26 @@ def _read_input(door: _Door, index: int, one: PsbtIn) -> SpendInput:
         sequence=0xFFFFFFFF if one.sequence is None else one.sequence,
         sighash_type=SIGHASH_DEFAULT if one.sig_hash_type is None else int(one.sig_hash_type),
         path=path,
+        refund=refund,
     )
+
+
+def _own_path(door: _Door, one: PsbtIn, script: bytes, where: str) -> WalletPath:
+    path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
+    if path is None:
+        path = door.find(script)
+    elif door.wallet.script(path) != script:
+        raise PsbtRefused("wrong-derivation", where, f"the wallet's script at {path} is another")
+    elif not door.within_gap(path, further=FURTHER):
+        raise PsbtRefused("input-beyond-gap", where, f"{path} is further ahead than the wallet looks")
+    if path is None:
+        raise PsbtRefused(
+            "foreign-input", where, "this wallet does not derive its script, as far as it looks"
+        )
+    if one.taproot_internal_key not in (b"", door.wallet.internal_key(path)):
+        raise PsbtRefused("wrong-derivation", where, "its internal key is not the wallet's")
+    _check_leaves(door.wallet, path, one, where)
+    return path
 
 
 def _check_leaves(wallet: PublicWallet, path: WalletPath, one: PsbtIn, where: str) -> None:
@@ -251,6 +302,10 @@ def _read_output(door: _Door, index: int, one: PsbtOut) -> SpendOutput:
     assert one.script_pub_key is not None
     assert one.amount is not None
     script = bytes(one.script_pub_key)
+    if node_of(script):
+        raise PsbtRefused(
+            "bad-output", where, "its script can never be spent, and would pass for a Lightning node"
+        )
     claims = _claims_wallet(door.wallet, one)
     path = _check_claim(door, one, script, where) if claims else door.find(script)
     with faults_refused("bad-output", where, "its script cannot be read"):

@@ -29,7 +29,7 @@ REFUSALS = {
     "musig2-fields": "MuSig2 fields (BIP 373) that are half-filled, malformed or contradict one another",
     "sighash-type": "a sighash type other than absent, DEFAULT or ALL",
     "foreign-input": "an input that this wallet does not derive",
-    "input-beyond-gap": "an input that is the wallet's, further ahead than the wallet looks",
+    "input-beyond-gap": "an input that is the wallet's, much further ahead than the wallet looks",
     "wrong-derivation": "a derivation field, internal key or path that is not what the wallet derives",
     # the outputs
     "no-outputs": "nothing is paid",

@@ -8,14 +8,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import wallycore
-from btclib.script import sig_hash
-from btclib.script.sig_hash import PrecomputedTxData
-from btclib.tx import Tx, TxOut
 
 from curve import Point, Tweak, TweakContext
 from taproot.leaves import LEAF_VERSION, Leaf, leaf_hash
 from taproot.refusals import PsbtRefused, faults_refused
 from taproot.spend import SigningTask, Spend, SpendInput, TapLeaf, WalletPath
+from taproot.swaps import lockup_of
 from taproot.tree import root_of
 from taproot.wallet import PublicWallet, output_script, tap_tweak
 
@@ -51,9 +49,12 @@ def _path_of(index: int, coin: SpendInput) -> WalletPath:
 
 def _leaf_of(index: int, coin: SpendInput, wallet: PublicWallet, leaf: Leaf | None) -> TapLeaf | None:
     """The leaf at one input, proven under the output key that is spent, as a verifier would (BIP 341)."""
-    if leaf is None:
+    if coin.refund is not None:
+        found = lockup_of(coin.refund, wallet).refund
+    elif leaf is not None:
+        found = wallet.leaf_at(_path_of(index, coin), leaf)
+    else:
         return None
-    found = wallet.leaf_at(_path_of(index, coin), leaf)
     control = found.control_block
     root = root_of(leaf_hash(found.script), control[33:])
     output = TweakContext.start(Point.from_xonly(control[1:33])).apply(
@@ -74,6 +75,10 @@ def _task(
     found: TapLeaf | None,
 ) -> SigningTask:
     path = _path_of(index, coin)
+    if coin.refund is not None:
+        return SigningTask(
+            index, sighash, coin.sighash_type, lockup_of(coin.refund, wallet).tweaks, path, found
+        )
     if leaf is None or found is None:
         if output_script(wallet.tweaked(path).xonly()) != coin.script_pubkey:
             raise PsbtRefused("output-key", f"input {index}", "the tweaks lead to another output key")
@@ -131,6 +136,10 @@ def btclib_sighashes(
         sighash_types: for each input index that is asked about, its type; the answers come in that order.
         leaf_hashes: for inputs spent by a script leaf, its hash (BIP 342).
     """
+    from btclib.script import sig_hash
+    from btclib.script.sig_hash import PrecomputedTxData
+    from btclib.tx import Tx, TxOut
+
     # Both were found valid when they were read (`read_spend`).
     tx = Tx.parse(unsigned_tx, check_validity=False)
     spent = [TxOut(amount_sats, script, check_validity=False) for amount_sats, script in prevouts]

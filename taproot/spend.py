@@ -47,9 +47,65 @@ class WalletPath:
         return f"{self.branch}/{self.index}"
 
 
+NODE = b"\xff"
+"""Before a Lightning node's key, where it stands as a payee among scripts. No output that is read looks like that."""
+
+
+def node_of(payee: bytes) -> bytes:
+    """The Lightning node's key (33 bytes) that a payee is; empty for a script."""
+    return payee[1:] if len(payee) == 34 and payee.startswith(NODE) else b""
+
+
+@dataclass(frozen=True, slots=True)
+class Invoice:
+    """A Lightning invoice (BOLT 11) that the node `payee` (33 bytes) signed. Nothing proves its `words`.
+
+    `amount_sats` is rounded up, and 0 where it names none.
+    """
+
+    text: str
+    network: Network
+    payee: bytes
+    amount_sats: int
+    payment_hash: bytes
+    made_s: int
+    expires_s: int
+    words: str
+
+
+@dataclass(frozen=True, slots=True)
+class Swap:
+    """Coins that a provider takes with an invoice's preimage, or the wallet takes back from block `timeout` on.
+
+    Attributes:
+        provider: its key, 33 bytes.
+        index: of the wallet's key, on branch 2.
+        is_sized: the claim demands a preimage of 32 bytes.
+        is_joint: the internal key is the aggregate of both keys; else it is the point without a secret.
+    """
+
+    invoice: Invoice
+    provider: bytes
+    index: int
+    timeout: int
+    is_sized: bool = False
+    is_joint: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Unproven:
+    """Why an output that says it is a swap is none: a policy's tag without `policy-`, and a sentence."""
+
+    code: str
+    text: str
+
+
 @dataclass(frozen=True, slots=True)
 class SpendInput:
-    """A coin to be spent. `path` is set exactly if the wallet itself derives `script_pubkey`."""
+    """A coin to be spent. `path` is set exactly if the wallet itself derives `script_pubkey`.
+
+    A coin that was locked in a swap has that in `refund`, and the path of the wallet's key in it.
+    """
 
     outpoint: OutPoint
     amount_sats: int
@@ -57,6 +113,7 @@ class SpendInput:
     sequence: int
     sighash_type: int
     path: WalletPath | None
+    refund: Swap | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +123,8 @@ class SpendOutput:
     `claims_wallet` says that the PSBT calls the output the wallet's own; that alone proves nothing.
     `address` is None where the script has no address (such as OP_RETURN). `script_type` is one of "p2pk",
     "p2ms", "p2pkh", "p2sh", "p2wpkh", "p2wsh", "p2tr", "p2a", "witness_unknown", "nulldata", "nonstandard".
+    `swap` is set where the output is proven to be one, `unproven` where a proof fails. `said_height` is the newest
+    block by the word of the proof's maker. `settled` are the payment hashes of earlier swaps whose preimages it shows.
     """
 
     index: int
@@ -75,6 +134,15 @@ class SpendOutput:
     script_type: str
     path: WalletPath | None
     claims_wallet: bool = False
+    swap: Swap | None = None
+    unproven: Unproven | None = None
+    said_height: int = 0
+    settled: frozenset[bytes] = frozenset()
+
+    @property
+    def payee(self) -> bytes:
+        """Who is paid: the script, or for a swap `NODE` and the key of the invoice's node."""
+        return self.script_pubkey if self.swap is None else NODE + self.swap.invoice.payee
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +185,11 @@ class Spend:
     has_annex: bool = False
 
     @property
+    def txid_hex(self) -> str:
+        """The transaction id as explorers and Bitcoin Core show it."""
+        return self.txid[::-1].hex()
+
+    @property
     def input_sats(self) -> int:
         """The sum of all coins spent."""
         return sum(coin.amount_sats for coin in self.inputs)
@@ -130,6 +203,16 @@ class Spend:
     def change_outputs(self) -> tuple[SpendOutput, ...]:
         """The outputs that the wallet itself derives, on either branch."""
         return tuple(output for output in self.outputs if output.path is not None)
+
+    @property
+    def swaps(self) -> tuple[tuple[SpendOutput, Swap], ...]:
+        """The outputs that are proven to pay invoices, each with its swap."""
+        return tuple((output, output.swap) for output in self.outputs if output.swap is not None)
+
+    @property
+    def is_refund(self) -> bool:
+        """Whether it takes coins out of swaps, and no others."""
+        return bool(self.inputs) and all(coin.refund is not None for coin in self.inputs)
 
     @property
     def sent_sats(self) -> int:
@@ -183,14 +266,20 @@ class SigningTask:
 
 
 @dataclass(frozen=True, slots=True)
-class FinalTransaction:
+class SignedTransaction:
     """A complete, verified transaction, ready to broadcast. `txid` is in internal order."""
 
     tx: bytes
     txid: bytes
-    psbt: bytes
 
     @property
     def txid_hex(self) -> str:
         """The transaction id as explorers and Bitcoin Core show it."""
         return self.txid[::-1].hex()
+
+
+@dataclass(frozen=True, slots=True)
+class FinalTransaction(SignedTransaction):
+    """The same with the finished PSBT, which takes longer to make than the transaction."""
+
+    psbt: bytes

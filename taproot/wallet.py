@@ -6,12 +6,12 @@ wallet's registered leaves. Everything here follows from public data, so a watch
 """
 
 from collections import OrderedDict, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 
-from btclib_wallet.descriptors import add_checksum
-
-from curve import Point, Tweak, TweakContext, tagged_hash
+from curve import Point, Tweak, TweakContext, tagged_hash, tweaked_key
+from taproot.checksum import with_checksum
 from taproot.keys import ExtendedKey, WalletKey
 from taproot.leaves import LEAF_VERSION, Leaf, LeafChild
 from taproot.scripts import script_to_address
@@ -27,7 +27,7 @@ DEFAULT_GAP_LIMIT = 1000
 MOST_SEARCHED = 5_000
 """How many addresses of a branch are searched for a script that nothing claims to be ours, the last ones.
 
-Each spend may move the end of the search by the whole gap, and whoever asks for spends chooses how far: without
+Each spend may move the end of the search by the whole gap, and the party that asks for spends chooses how far: without
 this bound, memory and the time of a start would grow by a thousand addresses with each.
 """
 
@@ -79,18 +79,12 @@ class _Derived:
         self._leaves = (quorum, recovery)
         self.keys = (key, *(key for leaf in quorum + recovery for key in leaf.keys))
         self.origins = _origins(self.keys)
-        start = TweakContext.start(key.key.point)
-        branches = [key.child(WalletPath(branch, 0))[1][0] for branch in BRANCHES]
-        self._contexts = {tweak: start.apply(tweak) for tweak in branches}
+        self.point = key.key.point
         self._paths: dict[bytes, WalletPath] = {}
         self._searched: list[deque[bytes]] = [deque() for _ in BRANCHES]
         self._next = [0 for _ in BRANCHES]
         self._children: dict[WalletPath, Child] = {}
         self._trees: OrderedDict[WalletPath, dict[str, TapLeaf]] = OrderedDict()
-
-    def tweaked(self, tweaks: tuple[Tweak, ...]) -> TweakContext:
-        """The wallet key under these tweaks; what the first, a branch's, does to it is known already."""
-        return self._contexts[tweaks[0]].apply_all(tweaks[1:])
 
     def child(self, path: WalletPath) -> Child:
         """Derive one address, now or earlier."""
@@ -295,7 +289,7 @@ class PublicWallet:
 
     def tweaked(self, path: WalletPath) -> TweakContext:
         """The wallet key under the tweaks of a path, applied one after another as a signer does."""
-        return self._derived.tweaked(self.tweaks(path))
+        return tweaked_key(self._derived.point, self.tweaks(path))
 
     def address(self, path: WalletPath) -> str:
         """The bech32m address at a path."""
@@ -317,6 +311,18 @@ class PublicWallet:
         if len(script) != 34 or script[:2] != b"\x51\x20":
             return None
         return self._derived.find(script, self._spans(next_receive, next_change))
+
+    def locate(self, scripts: Iterable[bytes], end: int) -> dict[bytes, WalletPath]:
+        """Where it derives these scripts, of those that are among the first `end` addresses of a branch."""
+        missing, found = set(scripts), dict[bytes, WalletPath]()
+        for path in (WalletPath(branch, index) for index in range(end) for branch in BRANCHES):
+            if not missing:
+                break
+            script = self.script(path)
+            if script in missing:
+                missing.discard(script)
+                found[script] = path
+        return found
 
     def look_ahead(self, count: int, *, next_receive: int = 0, next_change: int = 0) -> bool:
         """Derive at most `count` of the addresses that `find` searches, ahead of time; whether more are left.
@@ -366,7 +372,13 @@ class PublicWallet:
             else ""
         )
         text = f"tr({key}{tree})"
-        return add_checksum(text) if checksum else text
+        return _checksummed(text) if checksum else text
+
+
+@lru_cache(maxsize=64)
+def _checksummed(text: str) -> str:
+    """It takes milliseconds, and every acknowledgement of a wallet asks for it again."""
+    return with_checksum(text)
 
 
 def wallet_chain_code(thresh_pk: bytes, transcript: bytes) -> bytes:

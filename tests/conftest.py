@@ -9,6 +9,9 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
+from taproot import Leaf, WalletKey, WalletPath
+from taproot.wallet import Child, _Derived
+
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
 settings.register_profile("default", EVERYWHERE, max_examples=50)
@@ -29,4 +32,23 @@ def _commands_conceal_only_themselves() -> Iterator[None]:
     """A command that is run inside this process must not take core dumps from all tests after it, for good."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("cluster.cli.call.conceal_process", lambda: None)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _an_address_is_derived_once_for_all_machines() -> Iterator[None]:
+    """Machines of one wallet share what follows from its public keys: deriving it is most of the time of a story."""
+    known: dict[object, dict[WalletPath, Child]] = {}
+    begin = _Derived.__init__
+
+    def beginning(
+        derived: _Derived, key: WalletKey, quorum: tuple[Leaf, ...], recovery: tuple[Leaf, ...]
+    ) -> None:
+        begin(derived, key, quorum, recovery)
+        derived._children = known.setdefault((key, quorum, recovery), derived._children)
+        while len(known) > 16:
+            del known[next(iter(known))]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(_Derived, "__init__", beginning)
         yield

@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pytest
-from frost_dealer import Dealt, deal
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from signers.frost_dealer import Dealt, deal
 
 import frost
 import musig2

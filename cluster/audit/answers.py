@@ -5,8 +5,8 @@ from __future__ import annotations
 from cluster.audit import drills
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.journal import CosigningKept, SignedKept
-from cluster.messages import Kind, PartialSignatures, PartlySigned, SignerPart
+from cluster.letters.kinds import Kind, PartialSignatures, PartlySigned, SignerPart
+from cluster.records.journal import CosigningKept, SignedKept
 
 
 def every_record(run: Run) -> Result:
@@ -47,7 +47,7 @@ def _letters(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> N
 
 
 def _parts(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> None:
-    """What went out to whoever signs last was somebody's, too."""
+    """What went out to the last signer was somebody's, too."""
     seen: set[tuple[bytes, tuple[SignerPart, ...]]] = set()
     found = [
         (entry.wallet_id, body.request_id, body.parts, f"{chain.file} record {entry.height}")

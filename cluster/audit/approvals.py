@@ -10,16 +10,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.audit.chains import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.codec import BadLetter, header_of, open_inner
-from cluster.journal import FinalKept, JudgedKept, PersonSaidKept, PolicyKept, RequestKept, SignedKept
-from cluster.messages import Decision, Kind, Order, SignedLetter, Verdict
-from cluster.records import NO_WALLET
-from cluster.subjects import BadRequest, Signed, Subject
-from policy import Seat
+from cluster.letters.codec import BadLetter, header_of, open_inner
+from cluster.letters.kinds import Decision, Kind, Order, SignedLetter, Verdict
+from cluster.records.chain import NO_WALLET
+from cluster.records.journal import FinalKept, JudgedKept, PersonSaidKept, PolicyKept, RequestKept, SignedKept
+from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
+from cluster.requests.subject import BadRequest, Signed, Subject
+from policy.quorum import Seat
 
 Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
 

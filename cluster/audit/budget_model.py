@@ -1,7 +1,7 @@
 """What counts against a limit, as plainly as it can be said: every question walks over everything that was signed.
 
-Written apart from `policy.book` and `policy.velocity`, which answer the same questions fast; where they and this
-disagree, one of them is wrong.
+Written apart from `policy.budget.book` and `policy.judging.velocity`, which answer the same questions fast; where they
+and this disagree, one of them is wrong.
 """
 
 from __future__ import annotations
@@ -10,15 +10,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
-from policy import Profile
-from policy.windows import Calendar, Per, Period, Rolling, Velocity, Window
+from policy.profile.profile import Profile
+from policy.profile.windows import Calendar, Per, Period, Rolling, Velocity, Window
 
 Coin = tuple[bytes, int]
 
 
 @dataclass(frozen=True, slots=True)
 class Spend:
-    """One signed spend as a budget sees it; `at_ms` is on the policy clock of whoever signed it."""
+    """One signed spend as a budget sees it; `at_ms` is on the policy clock of the node that signed it."""
 
     spend_id: bytes
     at_ms: int

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from cluster.journal import BootKept, RecoveredKept, read
-from cluster.record_body import Body
-from cluster.records import GENESIS, Head, Record, record_hash
+from cluster.records.chain import GENESIS, Body, Head, Record, record_hash
+from cluster.records.clocks import BootKept, RecoveredKept
+from cluster.records.journal import read
 
 B = TypeVar("B", bound=Body)
 

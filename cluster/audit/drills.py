@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.codec import BadLetter, open_inner
-from cluster.drill_letters import DrillNonces, DrillOrder, DrillPsigs
-from cluster.drill_records import DrillSigned
-from cluster.drills import challenge, round_id
-from cluster.messages import Kind
-from cluster.scheme import Blame, Signer
-from cluster.schemes import Wallet
+from cluster.letters.codec import BadLetter, open_inner
+from cluster.letters.drills import DrillNonces, DrillOrder, DrillPsigs
+from cluster.letters.kinds import Kind
+from cluster.records.drills import DrillSigned
+from cluster.requests.drills import challenge, round_id
+from cluster.wallets.scheme import Blame, Signer
+from cluster.wallets.wallet import Wallet
 from taproot import SigningTask
 
 Session = tuple[bytes, int, bytes]

@@ -14,9 +14,11 @@ from cluster.audit.chains import Chain
 from cluster.audit.rebuilt import lost_lives
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.codec import BadLetter, Letter, header_of
-from cluster.held_records import WalletHeld
-from cluster.journal import (
+from cluster.letters.codec import BadLetter, Letter, header_of
+from cluster.letters.kinds import NO_ID, Decision, Final, Kind, Status
+from cluster.letters.states import Told
+from cluster.records.held import WalletHeld
+from cluster.records.journal import (
     CharterKept,
     ClosedKept,
     CosigningKept,
@@ -25,9 +27,8 @@ from cluster.journal import (
     RequestKept,
     SignedKept,
 )
-from cluster.messages import NO_ID, Decision, Final, Kind, Status
-from cluster.roster import digest
-from cluster.subjects import BadRequest, Signed
+from cluster.requests.subject import BadRequest, Signed
+from cluster.roster.roster import digest
 
 GRACE_MS = 60_000
 """How long after its expiry a request may still be without an end: a machine that is asleep ends it as it wakes."""
@@ -76,7 +77,9 @@ def _ends(run: Run, chain: Chain, result: Result) -> None:
                 owed.pop(request_id, None)
             case _:
                 pass
-    now_ms = max(chain.last_ms, run.letters.last_said_ms.get(chain.identity, 0))
+    # What it said in a later life, after its disk was lost, is no reason to expect more of this one.
+    lives = ((chain.identity, boot_id) for boot_id in chain.boots)
+    now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
     for request_id, (height, until_ms) in owed.items():
         if refused.get(request_id):
             continue
@@ -114,11 +117,17 @@ class _Written:
     def lacks(self, letter: Letter) -> str:
         """What a coordinator told in a letter and stands in none of them; "" for nothing."""
         body, request_id = letter.body, letter.header.request_id
-        if isinstance(body, Status) and body.state != "rejected" and request_id not in self.requests:
+        is_told = isinstance(body, Status) and body.state != Told.REJECTED and not _tells_of_wallets(body)
+        if isinstance(body, Status) and is_told and request_id not in self.requests:
             return f"told a client that a request is {body.state}, and has no record of it"
         if isinstance(body, Final) and (request_id, body.transaction) not in self.finals:
             return "told of a final transaction, and has no record of it"
         return ""
+
+
+def _tells_of_wallets(status: Status) -> bool:
+    """Whether it passes on what nodes hold: that answers a client's question, whose id is no request's."""
+    return status.state == Told.RUNNING and any(node.heard is not None for node in status.nodes)
 
 
 def _acknowledged(run: Run, result: Result) -> None:

@@ -12,8 +12,8 @@ from cluster.audit.chains import Chain
 from cluster.audit.rebuilt import lost_lives, say_lost
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.head_records import QuarantineKept
-from cluster.records import Head, record_hash
+from cluster.records.chain import Head, record_hash
+from cluster.records.heads import QuarantineKept
 
 
 def every_head(run: Run) -> Result:
@@ -98,7 +98,7 @@ def _stated(run: Run, result: Result) -> None:
 
 
 def _boots(run: Run, result: Result) -> None:
-    """Whoever speaks under a boot id has a record of that start."""
+    """A party that speaks under a boot id has a record of that start."""
     for (sender, boot_id), where in run.letters.boot_letters.items():
         chains = [chain for chain in run.of_role("node", "coordinator") if chain.identity == sender]
         known = any(boot_id in chain.boots for chain in chains)

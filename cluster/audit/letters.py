@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.codec import BadLetter, Letter, encode, header_of, open_letter
-from cluster.messages import Beats, Heartbeat, Hello, Kind, Order, SignedLetter, Status, Verdict
-from cluster.roster import Roster, digest
-from cluster.transcripts import Frame
+from cluster.letters.codec import BadLetter, Letter, encode, header_of, open_letter
+from cluster.letters.kinds import Beats, Heartbeat, Hello, Kind, Order, SignedLetter, Status, Verdict
+from cluster.letters.transcripts import Frame
+from cluster.roster.roster import Roster, digest
 
 WANTED = frozenset(
     {
@@ -61,7 +61,7 @@ class Letters:
     heads: list[Stated] = field(default_factory=list)
     boots: dict[bytes, set[bytes]] = field(default_factory=dict)
     boot_letters: dict[tuple[bytes, bytes], str] = field(default_factory=dict)
-    last_said_ms: dict[bytes, int] = field(default_factory=dict)
+    last_said_ms: dict[tuple[bytes, bytes], int] = field(default_factory=dict)
     frames: int = 0
     worthless: int = 0
     _seen: set[tuple[bytes, bytes]] = field(default_factory=set)
@@ -108,9 +108,9 @@ class Letters:
             case Hello() | Heartbeat() | Verdict() as said:
                 stated = Stated(header.sender, said.chain_head, said.chain_height, where, letter)
                 self.heads += [stated] if of_a_chain else []
-                if not isinstance(said, Verdict):  # a frame's own time is whoever's transcript it is
-                    last_ms = self.last_said_ms.get(header.sender, 0)
-                    self.last_said_ms[header.sender] = max(last_ms, said.clock_ms)
+                if not isinstance(said, Verdict):  # a frame's own time is that of the transcript's owner
+                    life = header.sender, header.boot_id
+                    self.last_said_ms[life] = max(self.last_said_ms.get(life, 0), said.clock_ms)
             case Beats(beats=beats):
                 for beat in beats:
                     self._inside(beat, Kind.HEARTBEAT, where)

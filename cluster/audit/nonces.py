@@ -13,12 +13,12 @@ from cluster.audit import drills
 from cluster.audit.chains import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.codec import BadLetter, open_inner
-from cluster.drill_records import DrillSigned
-from cluster.journal import SignedKept
-from cluster.messages import Kind, Nonces, Order, PartialSignatures
-from cluster.scheme import Blame, Signer
-from cluster.subjects import BadRequest, Subject
+from cluster.letters.codec import BadLetter, open_inner
+from cluster.letters.kinds import Kind, Nonces, Order, PartialSignatures
+from cluster.records.drills import DrillSigned
+from cluster.records.journal import SignedKept
+from cluster.requests.subject import BadRequest, Subject
+from cluster.wallets.scheme import Blame, Signer
 
 Challenge = tuple[bytes, int]
 """What a nonce was used for: the session, and the signing task in it."""

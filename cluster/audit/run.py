@@ -8,10 +8,13 @@ from dataclasses import dataclass, field
 from cluster.audit.chains import Chain, ChainFile, entries_of, heads_of
 from cluster.audit.letters import Letters
 from cluster.audit.wallets import complete_wallets
-from cluster.codec import BadLetter, decode, header_of, open_inner
-from cluster.head_records import PeerDoubted, PeerHeads, QuarantineKept
-from cluster.journal import (
-    BootKept,
+from cluster.letters.codec import BadLetter, decode, header_of, open_inner
+from cluster.letters.kinds import Kind, SignedLetter
+from cluster.letters.transcripts import Transcript
+from cluster.records.chain import Body
+from cluster.records.clocks import BootKept
+from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineKept
+from cluster.records.journal import (
     CharterKept,
     ComplaintKept,
     FinalKept,
@@ -21,13 +24,10 @@ from cluster.journal import (
     SignedKept,
     UsedKept,
 )
-from cluster.messages import Kind, SignedLetter
-from cluster.record_body import Body
-from cluster.roster import Roster
-from cluster.schemes import Wallet
-from cluster.subjects import BadRequest, Subject, understand
-from cluster.transcripts import Transcript
-from policy import Profile
+from cluster.requests.subject import BadRequest, Subject, understand
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+from policy.profile.profile import Profile
 
 ReadTexts = Callable[[str, str], Profile]
 """Types a profile's text and its base's (empty: none); ValueError when it does not load."""
@@ -175,7 +175,7 @@ class Run:
 
 
 def _roster(bodies: list[tuple[str, Body]]) -> Roster:
-    """The roster on record: one, as nobody can change it; whoever writes another would say who counts."""
+    """The roster on record: one, as nobody can change it; the writer of another would say who counts."""
     found: dict[bytes, tuple[str, Roster]] = {}
     for file, body in bodies:
         if isinstance(body, RosterKept) and body.roster not in found:
@@ -226,7 +226,7 @@ def _boot_of(signed: SignedLetter, boots: dict[bytes, set[bytes]]) -> None:
 
 
 def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]], roster: Roster) -> bytes:
-    """Whose database this is: whoever signed letters under its boot ids, else as the public part beside it says."""
+    """Whose database this is: the signer of letters under its boot ids, else as the public part beside it says."""
     shown = {
         identity
         for body in bodies

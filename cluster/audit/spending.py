@@ -9,19 +9,21 @@ rescue, which no budget stops, only takes room from what comes after it.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from cluster.audit.budget_model import Spend, at_most, breaches, inside, layers, limits, part_of, start_of
 from cluster.audit.chains import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.journal import AnswerKept, FinalKept, PolicyKept, RecoveredKept, SignedKept, UsedKept
-from cluster.records import NO_WALLET
-from cluster.schemes import Wallet
-from cluster.subjects import Subject
-from policy import Profile
-from policy.rescuing import is_rescue
-from policy.windows import Velocity
+from cluster.records.chain import NO_WALLET
+from cluster.records.clocks import HourKept, RecoveredKept
+from cluster.records.journal import AnswerKept, FinalKept, PolicyKept, SignedKept, UsedKept
+from cluster.records.sources import ChainFactsKept, SpentUnheard
+from cluster.requests.subject import Subject
+from cluster.wallets.wallet import Wallet
+from policy.judging.rescuing import is_rescue
+from policy.profile.profile import Profile
+from policy.profile.windows import Velocity
 
 
 @dataclass(slots=True)
@@ -33,7 +35,19 @@ class _Book:
     used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
     yes: dict[bytes, bool] = field(default_factory=dict)
     rescues: set[bytes] = field(default_factory=set)
+    unheard: set[bytes] = field(default_factory=set)
+    heights: dict[bytes, int] = field(default_factory=dict)
     exhausted_ms: int | None = None
+    ahead_ms: int = 0
+
+    def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
+        """What was signed of a wallet; a node's policy time may run ahead of the hour, by which its calendar goes."""
+        spends = self.spends.get(wallet_id, [])
+        return (
+            [replace(spend, at_ms=spend.at_ms - self.ahead_ms) for spend in spends]
+            if self.ahead_ms
+            else spends
+        )
 
 
 def every_budget(run: Run) -> Result:
@@ -77,10 +91,17 @@ def _node(run: Run, chain: Chain, profiles: _Profiles, result: Result) -> _Book:
                 if profile is None or profile.digest != kept.digest:
                     text = "a profile on record is not the one of its digest"
                     result.findings.append(Finding(chain.name, chain.file, text, entry.height))
-            case RecoveredKept(at_ms=at_ms):
-                book.exhausted_ms = max(book.exhausted_ms or 0, at_ms)
+            case RecoveredKept(at_ms=at_ms, confirmed=confirmed):
+                book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
+            case HourKept(ahead_ms=ahead_ms):
+                book.ahead_ms = ahead_ms
             case AnswerKept(spend_id=spend_id, yes=yes):
                 book.yes[spend_id] = yes
+            case ChainFactsKept(request_id=request_id, height=height):
+                book.heights[request_id] = height
+            case SpentUnheard() as spent:
+                book.unheard.add(spent.txid)
+                book.spends.setdefault(entry.wallet_id, []).append(_as_found(spent))
             case SignedKept() as kept:
                 _signed(run, chain, entry, kept, book, profiles, result)
                 _saw(book, entry.wallet_id, kept)
@@ -116,6 +137,8 @@ def _signed(
     def broken(text: str) -> None:
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.request_id))
 
+    if kept.height is not None and book.heights.get(kept.request_id) != kept.height:
+        broken("counts another height of the chain than it was judged by")
     spend = _spend(run, kept, book.used.get(entry.wallet_id, (0, 0)))
     if isinstance(spend, str):
         broken(spend)
@@ -131,15 +154,18 @@ def _signed(
             "signed with no policy in force" if policy is None else "signed for a wallet that is not proven"
         )
         return
-    if book.yes.get(kept.spend_id) and _is_rescue(run, kept, profile):
+    if book.yes.get(kept.spend_id) and (_is_rescue(run, kept, profile) or _is_refund(run, kept)):
         book.rescues.add(kept.spend_id)
         return
+    signed = book.by_the_hour(entry.wallet_id)
     for layer, rule in _rules(profile):
-        start_ms = start_of(rule.window, spend.at_ms)
-        if book.exhausted_ms is not None and (start_ms is None or start_ms <= book.exhausted_ms):
+        start_ms = start_of(rule.window, signed[-1].at_ms)
+        if book.exhausted_ms is not None and (
+            start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
+        ):
             broken(f"signed after a recovery, before {rule.window} had passed")
         part = {key: _part(most, layer, wallet) for key, most in limits(rule).items()}
-        for said in breaches(rule, spends, part):
+        for said in breaches(rule, signed, part):
             broken(f"signed beyond its part of a limit: {said}")
 
 
@@ -152,6 +178,12 @@ def _is_rescue(run: Run, kept: SignedKept, profile: Profile) -> bool:
         and is_rescue(profile, subject.spend)
         and all(subject.spend.fee_sats <= rule.fee_sats for rule in rules)
     )
+
+
+def _is_refund(run: Run, kept: SignedKept) -> bool:
+    """Whether it only takes coins back out of a swap, which no budget stops either."""
+    subject = run.subject(kept.request_id)
+    return not isinstance(subject, str) and subject.spend.is_refund and not kept.payments
 
 
 def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
@@ -176,20 +208,26 @@ def _spend(run: Run, kept: SignedKept, used: tuple[int, int]) -> Spend | str:
     for subject in (run.subject(kept.request_id), run.subject(kept.request_id, used)):
         if isinstance(subject, str):
             return f"its request cannot be read: {subject}"
-        spend = _as_asked(subject, kept.budget_ms, run.roster.name_of(subject.client))
-        if spend == _as_kept(kept):
-            return spend
+        for reads_proofs in (True, False):  # release 1 books a swap by its address
+            spend = _as_asked(
+                subject, kept.budget_ms, run.roster.name_of(subject.client), reads_proofs=reads_proofs
+            )
+            if spend == _as_kept(kept):
+                return spend
     return "the record counts another amount, coin or payee than the request that its client signed"
 
 
-def _as_asked(subject: Subject, at_ms: int, initiator: str) -> Spend:
+def _as_asked(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
     return Spend(
         subject.spend_id,
         at_ms,
         subject.spend.sent_sats + subject.spend.fee_sats,
         subject.spend.fee_sats,
         tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in subject.spend.inputs),
-        tuple((out.script_pubkey, out.amount_sats) for out in subject.spend.outputs_to_others),
+        tuple(
+            (out.payee if reads_proofs else out.script_pubkey, out.amount_sats)
+            for out in subject.spend.outputs_to_others
+        ),
         initiator,
     )
 
@@ -203,6 +241,12 @@ def _as_kept(kept: SignedKept) -> Spend:
         kept.outpoints,
         kept.payments,
         kept.initiator,
+    )
+
+
+def _as_found(spent: SpentUnheard) -> Spend:
+    return Spend(
+        spent.txid, spent.budget_ms, spent.leaving_sats, spent.fee_sats, spent.outpoints, spent.payments, ""
     )
 
 
@@ -258,7 +302,9 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     spends: dict[bytes, Spend] = {}
     counted: set[bytes] = set()
     for book in books.values():
-        for spend in book.spends.get(wallet.wallet_id, ()):
+        for spend in book.by_the_hour(wallet.wallet_id):
+            if spend.spend_id in book.unheard:
+                continue  # others signed it, and answer for it
             times.setdefault(spend.spend_id, []).append(spend.at_ms)
             spends[spend.spend_id] = spend
             if spend.spend_id not in book.rescues:

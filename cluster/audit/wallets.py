@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from cluster.audit.chains import Chain
 from cluster.audit.letters import Letters
-from cluster.charter import Charter
-from cluster.codec import decode
-from cluster.held_records import WalletHeld
-from cluster.journal import WalletComplete, WalletKept
-from cluster.messages import KeygenFinal, Kind
-from cluster.scheme import KeygenTrouble
-from cluster.schemes import Wallet, known_keys, read_wallet
+from cluster.letters.codec import decode
+from cluster.letters.kinds import KeygenFinal, Kind
+from cluster.records.held import WalletHeld
+from cluster.records.journal import WalletComplete, WalletKept
+from cluster.wallets.charter import Charter
+from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
 def complete_wallets(chains: Iterable[Chain], letters: Letters) -> dict[bytes, Wallet]:
@@ -58,5 +57,5 @@ def _proven(
             except (ValueError, KeygenTrouble):
                 continue
             if any(wallet.acknowledged(said) for said in acks):
-                return replace(wallet, complete=True)
+                return wallet.with_acks()
     return None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 
 __all__ = ["main"]
@@ -9,6 +10,9 @@ __all__ = ["main"]
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its code."""
+    gc.set_threshold(50_000)  # most of a command is importing, which makes many objects and no garbage
     from cluster.cli.commands import run
 
-    sys.exit(run(sys.argv[1:]))
+    code = run(sys.argv[1:])
+    gc.freeze()  # nor is there any to look for at the end
+    sys.exit(code)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 
-from cluster.errors import UsageError
-from cluster.keys import Seed
-from cluster.party import Config
-from cluster.storage import Anchor, DataDir, check_anchor_place
+from cluster.errors import StateError, UsageError
+from cluster.keys.seed import Seed
+from cluster.process.config import Config
+from cluster.storage.anchor import Anchor, check_anchor_place
+from cluster.storage.datadir import DataDir
 
-__all__ = ["anchor_advice", "anchored", "check_anchor_path", "new_anchor"]
+__all__ = ["anchor_advice", "anchor_beside", "anchor_command", "anchored", "check_anchor_path", "new_anchor"]
 
 _NONE = (
     "It has no anchor, a small file that says how far its records have come: after each restart it signs nothing until "
@@ -37,6 +41,25 @@ def new_anchor(path: str, role: str, place: DataDir) -> str:
         raise UsageError("--anchor: not inside the data directory, with which it would be put back")
     check_anchor_place(anchor)
     return str(anchor)
+
+
+def anchor_beside(place: DataDir) -> str:
+    """A new file for an anchor beside a node's records, where `assent start` has it; "" where none can be.
+
+    An anchor that lies there is left alone: it belongs to earlier records, which may only have been moved away.
+    """
+    names = (f"{place.network}{f'-{number}' if number > 1 else ''}.anchor" for number in count(1))
+    free = next(name for name in names if not os.path.lexists(place.root / name))
+    try:
+        return new_anchor(str(place.root.absolute() / free), "node", place)
+    except (StateError, UsageError):
+        return ""
+
+
+def anchor_command(anchor: str, place: DataDir) -> str:
+    """What to type so that a node without an anchor writes this one, once its records are vouched for."""
+    setting = f"anchor: {json.dumps(anchor, ensure_ascii=False)}"
+    return f"echo {shlex.quote(setting)} >> {shlex.quote(str(place.config_file))}"
 
 
 def check_anchor_path(path: str) -> None:

@@ -9,10 +9,12 @@ import click
 from cluster.audit import ChainFile, Finding, Report, Row, Run, SpokenFile, Unreadable, audit
 from cluster.cli.output import Output
 from cluster.errors import Misbehaviour, StateError, one_line
-from cluster.party import own_identity_beside
-from cluster.settings import profile_of_texts
-from cluster.storage import MAX_TRANSCRIPT_BYTES, read_chain, read_private
-from cluster.transcripts import TRANSCRIPT_HEAD, read_transcript
+from cluster.letters.transcripts import TRANSCRIPT_HEAD, read_transcript
+from cluster.process.party import own_identity_beside
+from cluster.settings.files import profile_of_texts
+from cluster.storage.files import read_private
+from cluster.storage.reading import read_chain
+from cluster.storage.transcript_file import MAX_TRANSCRIPT_BYTES
 
 __all__ = ["audit_command", "report_of"]
 

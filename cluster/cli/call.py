@@ -9,17 +9,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from cluster.cli.output import Output
 from cluster.errors import StateError, UsageError, WrongPassphrase
-from cluster.hardening import conceal_process
-from cluster.keys import Seed
-from cluster.party import unseal_seed
-from cluster.sealed import passphrase_bytes
-from cluster.storage import DataDir, read_private
+from cluster.process.hardening import conceal_process
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_private
+
+if TYPE_CHECKING:
+    from cluster.keys.seed import Seed
 
 __all__ = ["NETWORKS", "Call", "PassphraseSource", "common", "passphrase_options", "person_rescue"]
 
@@ -51,12 +52,16 @@ class PassphraseSource:
             raise UsageError(
                 "a passphrase is needed and there is no terminal: use --passphrase-file or --passphrase-fd"
             )
+        from cluster.keys.sealed import passphrase_bytes
+
         text = click.prompt(prompt, hide_input=True, confirmation_prompt=confirm, err=True)
         return passphrase_bytes(text)
 
 
 def _typed(data: bytes) -> bytes:
     """What a person would have typed: the text without the line end that editors add."""
+    from cluster.keys.sealed import passphrase_bytes
+
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -87,8 +92,20 @@ class Call:
     network: str | None
     passphrase: PassphraseSource = PassphraseSource()
 
-    def place(self) -> DataDir:
-        """The data directory that is meant; StateError or UsageError when there is none, or more than one."""
+    def place(self, role: str = "") -> DataDir:
+        """The data directory that is meant; StateError or UsageError when there is none, or more than one.
+
+        On a device that `assent start` made, a command for its coordinator or client (`role`) finds that one below the
+        node's.
+        """
+        found = self._place()
+        below = found.beside(role)
+        if not role or not below.config_file.exists():
+            return found
+        below.open()
+        return below
+
+    def _place(self) -> DataDir:
         if self.network is not None:
             place = DataDir.locate(self.datadir, self.network)
             place.open()
@@ -107,12 +124,26 @@ class Call:
         place.open()
         return place
 
+    def place_if_any(self, role: str = "") -> DataDir | None:
+        """As `place`; None where there is no data directory and nobody named one."""
+        networks = NETWORKS if self.network is None else (self.network,)
+        if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
+            return None
+        return self.place(role)
+
     def unlock(self, place: DataDir) -> Seed:
         """The seed, opened with the owner's passphrase; at a terminal a wrong one may be corrected, after a wait."""
+        return self.open_seed(place)[1]
+
+    def open_seed(self, place: DataDir) -> tuple[bytes, Seed]:
+        """As `unlock`, with the passphrase, for a command that starts processes which need it too."""
+        from cluster.process.party import unseal_seed
+
         tried = 1
         while True:
             try:
-                return unseal_seed(place, self.passphrase.read())
+                passphrase = self.passphrase.read()
+                return passphrase, unseal_seed(place, passphrase)
             except WrongPassphrase as wrong:
                 if not self.passphrase.asks or tried == TRIES:
                     raise

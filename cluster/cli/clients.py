@@ -1,32 +1,22 @@
-"""What the client's commands share: its open data directory, its wallets, its line to the coordinator."""
+"""What the client's commands share: its open data directory, and its line to the coordinator."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from cluster.cli.book import book_of, sense_made_of
 from cluster.cli.call import Call
-from cluster.client_line import ClientLine
-from cluster.errors import ConfigError, StateError, UsageError
-from cluster.keys import Keys
-from cluster.party import Party, opened
-from cluster.wallet_book import Proposed, WalletBook
+from cluster.devices.asked import Asked, asked_before
+from cluster.devices.wallet_book import WalletBook
+from cluster.keys.seed import LineKeys
+from cluster.process.device_line import ClientLine
+from cluster.process.lending import lent_keys
+from cluster.process.party import Party, opened
+from taproot import Spend
 
-__all__ = ["ClientCall", "as_client", "duration_s", "wallet_of"]
-
-_DURATION = re.compile(r"([0-9]{1,9})(s|m|h|d)")
-_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-
-
-def duration_s(text: str, option: str) -> int:
-    """A time with its unit (`90s`, `10m`, `24h`, `7d`) in seconds; UsageError for anything else, and for none."""
-    match = _DURATION.fullmatch(text)
-    seconds = int(match[1]) * _SECONDS[match[2]] if match else 0
-    if not seconds:
-        raise UsageError(f"{option}: write a time with its unit, such as 90s, 10m, 24h or 7d")
-    return seconds
+__all__ = ["ClientCall", "as_client", "requests_for"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,43 +25,40 @@ class ClientCall:
 
     call: Call
     party: Party
-    keys: Keys
+    keys: LineKeys
+    book: WalletBook
 
-    def book(self) -> WalletBook:
-        """Its wallets and requests."""
-        return book_of(self.party)
+    def asked_before(self, spend: Spend) -> list[Asked]:
+        """Its requests that may spend coins of this, in order; StateError when one makes no sense."""
+        return self.requests_for({coin.outpoint.txid for coin in spend.inputs})
+
+    def requests_for(self, coins: Iterable[bytes]) -> list[Asked]:
+        """As the function of this name."""
+        return requests_for(self.party, self.book, coins)
 
     def line(self) -> ClientLine:
         """Dial the coordinator."""
-        return ClientLine(self.party, self.keys)
+        return ClientLine(self.party, self.keys, self.book)
+
+
+def requests_for(party: Party, book: WalletBook, coins: Iterable[bytes]) -> list[Asked]:
+    """A client's requests that spend what these transactions (txids) created; StateError when one makes no sense."""
+    with sense_made_of(party):
+        return list(asked_before(party.records, book.by_id, *coins).values())
 
 
 @contextmanager
-def as_client(call: Call) -> Iterator[ClientCall]:
-    """The client's data directory, locked and unlocked, while the block runs."""
-    with opened(call.place(), "client") as party:
+def as_client(call: Call, *, pays: bool = False) -> Iterator[ClientCall]:
+    """The client's data directory, locked and unlocked, while the block runs; others may work there while it waits.
+
+    Where it only `pays`, an unlocked terminal needs no passphrase (`assent unlock`).
+    """
+    with opened(call.place("client"), "client") as party:
         party.need_roster()
-        yield ClientCall(call, party, party.keys(call.unlock(party.place)))
-
-
-def book_of(party: Party) -> WalletBook:
-    """A client's wallets and requests; StateError when its records make no sense."""
-    try:
-        return WalletBook.of(party.records)
-    except ValueError as error:
-        raise StateError(f"{party.place.database}: {error}") from None
-
-
-def wallet_of(book: WalletBook, name: str) -> Proposed:
-    """The finished wallet of this name, or the only one; ConfigError when that names none."""
-    wallets = book.wallets
-    if name and name not in wallets:
-        known = ", ".join(sorted(wallets)) or "none"
-        raise ConfigError(f"no wallet {name} here; wallets: {known}")
-    if not name and len(wallets) != 1:
-        raise ConfigError(
-            f"there are several wallets ({', '.join(sorted(wallets))}): name one with --wallet"
-            if wallets
-            else "there is no finished wallet here yet: `assent keygen` makes one"
-        )
-    return wallets[name] if name else next(iter(wallets.values()))
+        keys: LineKeys | None = None
+        if call.passphrase.asks:
+            party.leave()
+            keys = lent_keys(party.place, party.part.identity) if pays else None
+        keys = keys or party.keys(call.unlock(party.place))
+        party.enter()
+        yield ClientCall(call, party, keys, book_of(party))

@@ -20,8 +20,8 @@ __all__ = ["demo"]
 )
 def demo(call: Call, *, directory: Path | None) -> None:
     """Three nodes, a coordinator and a private chain: make a key, sign a payment, mine it, refuse a theft."""
-    from cluster.demo import Demo
-    from cluster.runtime import check_backend
+    from cluster.demo.demo import Demo
+    from cluster.process.serving import check_backend
 
     check_backend()
     if directory is not None and directory.exists():

@@ -7,15 +7,17 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.backup import check_copy, clients_backup, read_backup_file
+from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import ClientCall, as_client, duration_s, wallet_of
-from cluster.cli.copies import read_backup_file
-from cluster.client_drills import DrillView
-from cluster.client_line import now
-from cluster.drill_records import DrillPassed
-from cluster.drills import copy_digest
-from cluster.errors import ConfigError, NoQuorum, PeerError, Refused
-from cluster.schemes import Wallet
+from cluster.cli.clients import ClientCall, as_client
+from cluster.cli.values import duration_s
+from cluster.devices.client_views import DrillView
+from cluster.errors import NoQuorum, PeerError, Refused
+from cluster.machine.clocks_apart import apart_words
+from cluster.process.device_line import now
+from cluster.requests.drills import copy_digest
+from cluster.wallets.wallet import Wallet
 
 __all__ = ["drill"]
 
@@ -24,6 +26,7 @@ _WORDS = {
     "silent": "NO ANSWER: is it running?",
     "drill-failed": "DID NOT SIGN: look at its log",
     "drill-copy": "HAS ANOTHER COPY of this wallet than the one that was named: look at once",
+    "drill-locked": "is a phone whose share is locked: choose “Take part in a drill” there first",
     "drill-too-many": "takes part in no more drills today (its policy says so)",
     "rollback": "IS AN OLDER COPY of itself, and signs nothing (assent quarantine show)",
     "rollback-unproven": "has not heard yet from its peers that its records are the newest: try again",
@@ -50,48 +53,40 @@ def drill(call: Call, *, wallet: str, file: Path | None, timeout: str) -> None:
     """
     timeout_s = duration_s(timeout, "--timeout")
     with as_client(call) as client:
-        found = wallet_of(client.book(), wallet).wallet
+        proposed = wallet_of(client.book, wallet)
+        found = proposed.wallet
         assert found is not None  # wallet_of gives finished ones only
         if file is not None:
-            _same(found, file)
+            check_copy(file, read_backup_file(file)[0], clients_backup(client.party, client.book, proposed))
             call.output.talk(f"{file}: a whole copy of wallet {found.charter.name}")
-        view = _ask(client, found, timeout_s)
-        if view.whole:
-            kept = DrillPassed(now().wall_ms, view.drill_id, tuple(sorted(view.proven)))
-            client.party.remember(kept, wallet_id=found.wallet_id)
-        _give(client, view)
+        _give(client, *_ask(client, found, timeout_s))
 
 
-def _same(wallet: Wallet, file: Path) -> None:
-    """ConfigError unless the copy in a file is of this very wallet."""
-    _, copied = read_backup_file(file)
-    if copied.wallet_id != wallet.wallet_id:
-        raise ConfigError(f"{file}: this is a copy of another wallet ({copied.charter.name})")
-    if copy_digest(copied) != copy_digest(wallet):
-        raise ConfigError(
-            f"{file}: this copy differs from what is kept here; make a new one: `assent backup show`"
-        )
-
-
-def _ask(client: ClientCall, wallet: Wallet, timeout_s: int) -> DrillView:
+def _ask(client: ClientCall, wallet: Wallet, timeout_s: int) -> tuple[DrillView, dict[bytes, int]]:
+    """The drill, and how far the clocks are off of nodes whose letters do not count for that."""
     with client.line() as line:
         found, step = line.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
         view = line.client.drills[found]
         line.say(step)
         line.wait(lambda: view.over or bool(view.rejected), timeout_s)
-        trouble, where = line.client.trouble, line.where
+        trouble, where, wall_ms = line.client.trouble, line.where, now().wall_ms
+        clocks = {node: seen.clock_off_ms(wall_ms) for node, seen in line.client.cluster.nodes.items()}
     if view.rejected:
         raise Refused(f"the coordinator did not take the drill ({view.rejected})")
     if not view.over:
         raise PeerError(f"{where} did not end the drill in time {trouble}".rstrip())
-    return view
+    return view, clocks
 
 
-def _give(client: ClientCall, view: DrillView) -> None:
+def _give(client: ClientCall, view: DrillView, clocks: dict[bytes, int]) -> None:
     roster, name = client.party.need_roster(), view.wallet.charter.name
     words = {roster.name_of(m.identity): view.word(m.identity) for m in view.wallet.charter.members}
+    off = {roster.name_of(node): off_ms for node, off_ms in clocks.items() if off_ms}
     for node, word in words.items():
-        client.call.output.talk(f"  {node}: {_WORDS.get(word, word)}")
+        said = (
+            f"its clock is {apart_words(off[node])}: set it there" if node in off else _WORDS.get(word, word)
+        )
+        client.call.output.talk(f"  {node}: {said}")
     text = f"wallet {name}: {'every node signs' if view.whole else 'NOT EVERY NODE SIGNS'}"
     client.call.output.give({"wallet": name, "whole": view.whole, "nodes": words}, text)
     if not view.whole:

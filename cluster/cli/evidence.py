@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import cast
 
 import click
 
+from cluster.cli.asking import ask, ask_node
 from cluster.cli.call import Call, common
 from cluster.cli.output import words_table
-from cluster.cli.owner import ask_node
 from cluster.cli.setup import read_roster
-from cluster.codec import encode
 from cluster.errors import AuthenticationError, StateError, UsageError, one_line
-from cluster.evidence import Evidence, Finding, NotProven, prove
-from cluster.evidence_file import MAX_FILE_BYTES, EvidenceError, read_evidence
-from cluster.roster import match_words
-from cluster.storage import read_file, write_public
+from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
+from cluster.evidence.proof import Evidence, Finding, NotProven, prove
+from cluster.letters.codec import encode
+from cluster.owner.answers import EvidenceShown
+from cluster.roster.roster import match_words
+from cluster.settings.brought import read_brought
+from cluster.storage.files import write_public
 
 __all__ = ["evidence"]
 
@@ -30,8 +31,8 @@ def evidence() -> None:
 @common
 def evidence_list(call: Call) -> None:
     """List what this running node or coordinator has letters of."""
-    found = cast("list[dict[str, object]]", ask_node(call.place(), {"do": "evidence"})["evidence"])
-    rows = [f"{one['id']}  {one['code']}  {one['role']} {one['about']}" for one in found]
+    found = ask(call.place(), {"do": "evidence"}, dict[str, list[EvidenceShown]])["evidence"]
+    rows = [f"{one.id}  {one.code}  {one.role} {one.about}" for one in found]
     call.output.give({"evidence": found}, "\n".join(rows) or "nothing is proven of anybody")
 
 
@@ -85,7 +86,7 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
     other party, or give the roster that you know with --roster.
     """
     try:
-        data = read_file(file, max_bytes=MAX_FILE_BYTES)
+        data = read_brought(file, max_bytes=MAX_FILE_BYTES)
     except StateError as error:
         raise UsageError(str(error)) from None
     proof = _read(data, str(file))

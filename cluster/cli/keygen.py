@@ -7,23 +7,33 @@ from collections.abc import Mapping
 
 import click
 
-from cluster.charter import FROST_SCHEME, Charter, CharterMember, check_charter
-from cluster.charter_text import Shape, Template
-from cluster.charter_words import charter_lines, leaf_warnings, participant_names
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import ClientCall, as_client, duration_s
+from cluster.cli.clients import ClientCall, as_client
 from cluster.cli.output import words_table
-from cluster.client_line import now
-from cluster.client_views import KeygenView
-from cluster.codec import encode
+from cluster.cli.values import duration_s
+from cluster.devices.charter_text import Shape, Template
+from cluster.devices.client_views import KeygenView
+from cluster.devices.wallet_book import Proposed, WalletBook
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
-from cluster.journal import CharterKept, KeygenFailed, WalletComplete, WalletKept
-from cluster.messages import NO_ID
-from cluster.roster import NAME, ROSTER_VERSION, NodeEntry, Roster, RosterError, digest, match_words
-from cluster.schemes import Wallet, check_named_wallets
-from cluster.wallet_book import Proposed, WalletBook
+from cluster.letters.codec import encode
+from cluster.letters.states import Told
+from cluster.process.device_line import now
+from cluster.roster.roster import (
+    MAX_WALLET_INDEX,
+    NAME,
+    ROSTER_VERSION,
+    NodeEntry,
+    Roster,
+    RosterError,
+    digest,
+    match_words,
+    wallet_keys,
+)
+from cluster.wallets.charter import FROST_SCHEME, Charter, CharterMember, check_charter
+from cluster.wallets.charter_words import charter_lines, leaf_warnings, participant_names
+from cluster.wallets.wallet import Wallet, check_named_wallets
 
-__all__ = ["keygen", "propose_wallet"]
+__all__ = ["keygen", "make_wallet", "propose_wallet"]
 
 _SAID = {
     "asked": "its owner is asked",
@@ -67,7 +77,7 @@ def propose_wallet(
     with as_client(call) as client:
         roster = client.party.need_roster()
         entries = _members(roster, members)
-        book = client.book()
+        book = client.book
         parts = template.parts([entry.name for entry in entries], book.wallets)
         threshold = template.threshold or len(entries) + parts.cosigning
         most = len(entries) + parts.cosigning
@@ -90,7 +100,7 @@ def propose_wallet(
             call.output.talk(f"  {line}")
         call.output.talk("its words, to be compared by every owner before they say yes:")
         call.output.talk(words_table(match_words("charter", exact)))
-        wallet = _make(client, charter, earlier, timeout_s, life_s)
+        wallet = make_wallet(client, charter, earlier, timeout_s, life_s)
         _give(call, wallet, exact, thresholds)
 
 
@@ -130,13 +140,12 @@ def _charter(
     index: int | None,
 ) -> Charter:
     used = book.spent_indexes
-    most = min(len(entry.host_pubkeys) for entry in entries)
-    free = [i for i in range(most) if i not in used]
-    if index is None and not free:
-        raise StateError(f"all {most} host keys of the nodes are used: make new nodes for more wallets")
-    chosen = free[0] if index is None else index
-    if not 0 <= chosen < most:
-        raise UsageError(f"--index: between 0 and {most - 1}")
+    free = (i for i in range(MAX_WALLET_INDEX + 1) if i not in used)
+    chosen = next(free, None) if index is None else index
+    if chosen is None:
+        raise StateError(f"this client has proposed {MAX_WALLET_INDEX + 1} wallets, and there are no more")
+    if not 0 <= chosen <= MAX_WALLET_INDEX:
+        raise UsageError(f"--index: between 0 and {MAX_WALLET_INDEX}")
     charter = Charter(
         version=ROSTER_VERSION,
         network=roster.network,
@@ -147,10 +156,7 @@ def _charter(
         spec=shape.spec,
         index=chosen,
         t=shape.threshold,
-        members=tuple(
-            CharterMember(entry.identity, entry.host_pubkeys[chosen], entry.signing_pubkeys[chosen])
-            for entry in entries
-        ),
+        members=tuple(CharterMember(entry.identity, *wallet_keys(entry, chosen)) for entry in entries),
         outsiders=shape.parts.outsiders,
         favourite=shape.favourite(len(entries)),
         leaves=shape.parts.leaves,
@@ -163,44 +169,33 @@ def _charter(
     return charter
 
 
-def _make(
+def make_wallet(
     client: ClientCall, charter: Charter, earlier: Proposed | None, timeout_s: int, life_s: int
 ) -> Wallet:
-    """Propose, wait, and remember the wallet."""
+    """Propose a wallet, or go on with the same proposal, wait, and remember it."""
     subject = digest(encode(charter))
     with client.line() as line:
-        line.client.known = client.book().known
         if earlier is not None:
             view = KeygenView(earlier.charter, earlier.request)
             if earlier.expires_at_ms <= now().wall_ms:
                 view.state = "asked-before"  # its letter is too old to be said again: ask what became of it
             line.client.keygen[subject] = view
         else:
-            _, step = line.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)
-            kept = CharterKept(now().wall_ms, line.client.keygen[subject].request, encode(charter))
-            client.party.remember(kept, wallet_id=charter.wallet_id)
-            line.say(step)
+            line.say(line.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1])
         view = line.client.keygen[subject]
         progress = _Progress(client, view)
         ended = line.wait(lambda: progress.tell() or _over(view), timeout_s)
+        if ended and view.wallet is None:
+            line.say(line.client.give_up(subject, now(), os.urandom(32)))
     if view.wallet is not None:
-        client.party.remember(
-            WalletKept(now().wall_ms, encode(charter), view.wallet.recovery_data),
-            WalletComplete(now().wall_ms, view.acks),
-            wallet_id=charter.wallet_id,
-        )
         return view.wallet
     if not ended:
         raise Waiting(_waiting_for(client, view, line.client.trouble))
-    client.party.remember(
-        KeygenFailed(now().wall_ms, subject, NO_ID, (view.codes or ("keygen-failed",))[0]),
-        wallet_id=charter.wallet_id,
-    )
     raise _failure(client, view)
 
 
 def _over(view: KeygenView) -> bool:
-    return view.wallet is not None or view.state in {"failed", "rejected"}
+    return view.wallet is not None or view.state in {Told.FAILED, Told.REJECTED}
 
 
 def _waiting_for(client: ClientCall, view: KeygenView, trouble: str) -> str:
@@ -222,12 +217,12 @@ def _failure(client: ClientCall, view: KeygenView) -> Refused | Misbehaviour:
     declined = [roster.name_of(node) for node, seen in view.nodes.items() if seen.reach == "declined"]
     if declined:
         return Refused(f"no wallet: {', '.join(declined)} declined ({code})")
-    if view.state == "rejected":
+    if view.state == Told.REJECTED:
         return Refused(
             f"no wallet: the coordinator does not take this proposal, or has too many ({code}); its log says more"
         )
     if "keygen-expired" in view.codes:
-        return Refused("no wallet: not every owner agreed in time (keygen-expired)")
+        return Refused("no wallet: not every owner agreed in time (keygen-expired); give the command again")
     return Misbehaviour(f"no wallet: key generation failed ({code}); give the command again")
 
 

@@ -10,12 +10,15 @@ import json
 import sys
 import traceback
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from msgspec import Struct, to_builtins
 
 from cluster.errors import ClusterError, one_line
 
 __all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
 
-Facts = Mapping[str, object]
+Facts = Mapping[str, object] | Struct
 """What a command found out, as JSON will say it: names are stable, amounts are integers in sat, bytes are hex."""
 
 
@@ -36,7 +39,7 @@ class Output:
             raise RuntimeError("a command gives its data once")
         self.given = True
         if self.as_json:
-            print(json.dumps(facts, ensure_ascii=True), flush=True)
+            print(json.dumps(facts, default=to_builtins), flush=True)
         elif text:
             print(text, flush=True)
 
@@ -45,9 +48,11 @@ def report_error(output: Output, error: ClusterError) -> int:
     """Print a failure as one line (and, with `--json`, as an object if no data was given); its exit code."""
     print(f"assent: {error}", file=sys.stderr, flush=True)
     if output.as_json and not output.given:
-        output.give(
-            {"error": {"kind": type(error).__name__, "text": str(error), "exit_code": error.exit_code}}, ""
-        )
+        with suppress(OSError):  # it may be what failed
+            output.give(
+                {"error": {"kind": type(error).__name__, "text": str(error), "exit_code": error.exit_code}},
+                "",
+            )
     return error.exit_code
 
 

@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
-import re
 import time
-from typing import cast
 
 import click
+from msgspec.structs import replace
 
+from cluster.cli.asking import ask, hex_prefix, proven
 from cluster.cli.call import Call, common, passphrase_options, person_rescue
 from cluster.cli.output import foreign, words_table
-from cluster.control import control_call
-from cluster.errors import ConfigError, Refused, StateError, UsageError, Waiting, one_line
-from cluster.heads import UNPROVEN
-from cluster.owner_desk import proof_of
-from cluster.party import read_config
-from cluster.roster import match_words
-from cluster.storage import DataDir
-from policy.tags import ASK_NUMBER
+from cluster.cli.values import said_yes
+from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting, one_line
+from cluster.letters.states import Stage
+from cluster.owner.answers import NodeStatus
+from cluster.owner.matters import (
+    AnswerTaken,
+    CopyAwaited,
+    Matter,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.peers.heads import UNPROVEN
+from cluster.process.config import read_config
+from cluster.process.lending import kept_token
+from cluster.roster.roster import match_words
+from cluster.storage.datadir import DataDir
+from policy.judging.tags import ASK_NUMBER
 
-__all__ = ["approve", "ask_node", "clock", "pending", "proven", "refuse"]
-
-_PREFIX = re.compile(r"[0-9a-f]{8,64}")
+__all__ = ["approve", "clock", "pending", "refuse"]
 
 Found = dict[str, object]
 
@@ -37,7 +44,9 @@ _HELPS = {
 def pending(call: Call) -> None:
     """Show what waits for this node's owner, with the words of each proposed wallet."""
     place = call.place()
-    waiting = [_with_words(about) for about in _entries(ask_node(place, {"do": "pending"}), "pending")]
+    waiting = [
+        _with_words(about) for about in ask(place, {"do": "pending"}, dict[str, list[Matter]])["pending"]
+    ]
     call.output.give(
         {"pending": waiting},
         "\n\n".join(_shown(about) for about in waiting) or "nothing waits for you",
@@ -64,15 +73,30 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
     call.output.talk(_shown(about))
     if not yes and call.passphrase.asks:
         question = (
-            "Compared with every other owner, and all the same? Type yes" if "words" in about else "Type yes"
+            "Compared with every other owner, and all the same? Type yes"
+            if isinstance(about, WalletProposed)
+            else "Type yes"
         )
-        if click.prompt(question, default="no", show_default=False, err=True).strip().lower() != "yes":
+        if not said_yes(question):
             raise Refused("not approved; nothing was changed")
-    if about.get("number") and not number and call.passphrase.asks:
+    if isinstance(about, RequestShown) and about.number and not number and call.passphrase.asks:
         number = click.prompt("The number that the asking device shows", err=True).strip()
-    answer = {"do": "answer", "id": about["id"], "yes": True, "number": number}
-    reply = proven(call, place, answer)
+    answer = {"do": "answer", "id": about.id, "yes": True, "number": number}
+    reply = _unlocked(call, place, about, answer) or proven(call, place, answer, AnswerTaken)
     _answered(call, reply, "approved")
+
+
+def _unlocked(call: Call, place: DataDir, about: Matter, answer: Found) -> AnswerTaken | None:
+    """What the node says to a yes from an unlocked terminal; None where it wants the passphrase."""
+    token = (
+        kept_token(place)
+        if isinstance(about, RequestShown) and about.unlocked and call.passphrase.asks
+        else ""
+    )
+    try:
+        return ask(place, {**answer, "token": token}, AnswerTaken) if token else None
+    except AuthenticationError:
+        return None
 
 
 @click.command()
@@ -88,12 +112,12 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
         return
     _no_gatherer(gatherer)
     about = _find(place, subject)
-    reply = ask_node(place, {"do": "answer", "id": about["id"], "yes": False})
+    reply = ask(place, {"do": "answer", "id": about.id, "yes": False}, AnswerTaken)
     _answered(call, reply, "refused")
 
 
 def _as_person(call: Call, subject: str, gatherer: str, *, yes: bool, sure: bool) -> None:
-    """Whoever is no node's owner, but a person of the roster, signs what they say."""
+    """A person of the roster who is not a node's owner signs what they say."""
     from cluster.cli.people import answer
 
     answer(call, subject, gatherer, yes=yes, sure=sure)
@@ -118,42 +142,22 @@ def clock_confirm(call: Call, *, yes: bool) -> None:
     place = call.place()
     shown = time.strftime("%Y-%m-%d %H:%M:%S %Z")
     call.output.talk(f"the clock of this machine says {shown}")
+    others = ask(place, {"do": "status"}, NodeStatus).clocks_say
+    if others:
+        call.output.talk(f"but {others}")
     if not yes and call.passphrase.asks and not click.confirm("Is that right?", err=True):
         raise Refused("not confirmed; nothing was changed")
-    reply = proven(call, place, {"do": "confirm-clock"})
-    call.output.give({"confirmed_ms": cast("int", reply["confirmed_ms"])}, f"confirmed: {shown}")
+    reply = proven(call, place, {"do": "confirm-clock"}, dict[str, int])
+    call.output.give(reply, f"confirmed: {shown}")
 
 
-# Speaking with the running node.
+# What the node said.
 
 
-def ask_node(place: DataDir, request: Found, timeout_s: float = 30.0) -> Found:
-    """Ask the process that runs on this data directory; ConfigError when it is a client's, which has none."""
-    role = read_config(place).role
-    if role not in {"node", "coordinator"}:
-        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and no process runs for it")
-    return control_call(place.control_socket, request, timeout_s)
-
-
-def proven(call: Call, place: DataDir, request: Found) -> Found:
-    """Ask for what only the owner may: the passphrase opens the seed, whose identity key signs the request."""
-    role = read_config(place).role
-    if role != "node":
-        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and this command is for a node")
-    ask_node(place, {"do": "challenge"})  # before the passphrase is asked for: does the node run at all?
-    seed = call.unlock(place)
-    identity = seed.keys(place.network).identity()
-    seed.wipe()
-    challenge = ask_node(place, {"do": "challenge"})["challenge"]
-    return ask_node(place, proof_of({**request, "challenge": challenge}, identity.sign))
-
-
-def _find(place: DataDir, prefix: str) -> Found:
+def _find(place: DataDir, prefix: str) -> Matter:
     """The one thing whose id starts so; UsageError for none, or more than one."""
-    wanted = prefix.lower()
-    if not _PREFIX.fullmatch(wanted):
-        raise UsageError("ID: give at least 8 hex digits of it; `assent pending` shows the ids")
-    found = _entries(ask_node(place, {"do": "find", "prefix": wanted}), "found")
+    wanted = hex_prefix(prefix, "assent pending")
+    found = ask(place, {"do": "find", "prefix": wanted}, dict[str, list[Matter]])["found"]
     if not found:
         raise UsageError(f"nothing of id {wanted} is known to this node; `assent pending` shows what waits")
     if len(found) > 1:
@@ -161,48 +165,33 @@ def _find(place: DataDir, prefix: str) -> Found:
     return found[0]
 
 
-def _entries(reply: Found, key: str) -> list[Found]:
-    return cast("list[Found]", reply[key])
-
-
-def _with_words(about: Found) -> Found:
+def _with_words(about: Matter) -> Matter:
     """Add the twelve words of a proposed wallet, computed here from the exact bytes of its charter."""
-    if about["kind"] != "wallet":
-        return {key: value for key, value in about.items() if key != "charter"}
-    words = match_words("charter", bytes.fromhex(cast("str", about["charter"])))
-    return {**about, "words": list(words)}
+    if isinstance(about, WalletProposed):
+        return replace(about, words=list(match_words("charter", bytes.fromhex(about.charter))))
+    return replace(about, charter=None) if isinstance(about, CopyAwaited) else about
 
 
-def _shown(about: Found) -> str:
-    rows = [f"{about['kind']} {about['id']}"]
-    if about["kind"] == "request":
-        rows.append(f"  wallet {about['wallet']}, from client {about['client']}, state {about['state']}")
-    rows += [f"  {one_line(line)}" for line in cast("list[str]", about["lines"])]
-    if about.get("note"):
-        rows.append(f"  note {foreign(cast('str', about['note']))}")
-    for reason in cast("list[str]", about.get("reasons") or []):
-        rows.append(f"  why: {one_line(reason)}")
-    if "words" in about:
-        rows.append(words_table(cast("list[str]", about["words"])))
+def _shown(about: Matter) -> str:
+    rows = [f"{about.kind} {about.id}", *(f"  {one_line(line)}" for line in about.lines)]
+    if isinstance(about, RequestShown):
+        rows.insert(1, f"  wallet {about.wallet}, from client {about.client}, state {about.state}")
+        rows += [f"  note {foreign(about.note)}"] if about.note else []
+        rows += [f"  match words: {about.match_words}"] if about.match_words else []
+        rows += [f"  why: {one_line(reason)}" for reason in about.reasons]
+    if isinstance(about, WalletProposed) and about.words:
+        rows.append(words_table(about.words))
     return "\n".join(rows)
 
 
-def _answered(call: Call, reply: Found, said: str) -> None:
-    about = cast("Found", reply["about"])
-    state = about["decision"] if about["kind"] == "request" else about["state"]
-    call.output.give(
-        {
-            "id": cast("str", about["id"]),
-            "answer": said,
-            "state": cast("str", about["state"]),
-            "now": cast("str", state),
-        },
-        f"{said} {about['id']}",
-    )
-    if said == "approved" and state in {"failed", "declined"}:
+def _answered(call: Call, reply: AnswerTaken, said: str) -> None:
+    about = reply.about
+    now = about.decision if isinstance(about, RequestShown) else about.state
+    call.output.give({"id": about.id, "answer": said, "state": about.state, "now": now}, f"{said} {about.id}")
+    if reply.answered and about.state in {Stage.FAILED, Stage.DECLINED}:
         raise StateError("too late: this proposal has ended; it must be made again")
-    if said == "approved" and about["kind"] == "request" and state != "approve":
-        raise _not_yet(str(state), cast("list[str]", about["codes"]))
+    if reply.answered and isinstance(about, RequestShown) and about.decision != "approve":
+        raise _not_yet(about.decision, about.codes)
 
 
 def _not_yet(state: str, codes: list[str]) -> Refused | Waiting:

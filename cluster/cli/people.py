@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Protocol, TypeVar
 
@@ -16,16 +16,18 @@ import click
 
 from cluster.cli.call import Call, common, passphrase_options, person_rescue
 from cluster.cli.output import Facts, foreign, words_table
-from cluster.cli.values import gatherer_of
+from cluster.cli.values import gatherer_of, said_yes
 from cluster.cli.verdicts import Verdicts
-from cluster.client_line import PersonLine, now
+from cluster.devices.person import Person
+from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting, one_line
-from cluster.party import Party, opened
-from cluster.people import Person
-from cluster.people_requests import RequestView
-from cluster.roster import Roster, match_words
-from cluster.schemes import Wallet
-from policy import describe
+from cluster.letters.states import Told
+from cluster.process.device_line import PersonLine, now
+from cluster.process.party import Party, opened
+from cluster.requests.request_words import request_words
+from cluster.roster.roster import Roster, match_words
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Earlier, Unusual, describe
 
 __all__ = ["LOOK_S", "answer", "as_person", "find_shown", "requests"]
 
@@ -56,19 +58,20 @@ def requests(call: Call, *, everything: bool, gatherer: str) -> None:
         person, listed, unread = line.person, dict[bytes, None](), dict[bytes, str]()
         for _ in line.rounds():
             _look(call, line, None)
-            here = [entry for entry in person.listed or () if everything or entry.state == "open"]
+            here = [entry for entry in person.listed or () if everything or entry.state == Told.OPEN]
             listed |= dict.fromkeys(entry.request_id for entry in here)
             unread |= person.unread
         _need_list(line)
         views = [person.views[one] for one in listed if one in person.views]
         unread = {one: unread[one] for one in listed if one in unread and one not in person.views}
-    shown = [_text(view, roster) for view in views]
+        found = [(view, line.replaced_by(view.subject.spend)) for view in views]
+    shown = [_text(view, roster, replaced) for view, replaced in found]
     shown += [
         f"request {one.hex()} CANNOT BE READ ({code}): do not approve it" for one, code in unread.items()
     ]
     call.output.give(
         {
-            "requests": [_facts(view, roster) for view in views],
+            "requests": [_facts(view, roster, replaced) for view, replaced in found],
             "unread": [{"id": one.hex(), "code": code} for one, code in unread.items()],
         },
         "\n\n".join(shown) or "nothing is open",
@@ -79,11 +82,9 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
     """Sign a yes or no to the one request whose id starts so, and wait until the nodes have it."""
     with as_person(call, gatherer) as (line, roster):
         view = _find(call, line, prefix)
-        call.output.talk(_text(view, roster))
-        if yes and not sure and call.passphrase.asks:
-            said = click.prompt("Type yes", default="no", show_default=False, err=True)
-            if said.strip().lower() != "yes":
-                raise Refused("not approved; nothing was changed")
+        call.output.talk(_text(view, roster, line.replaced_by(view.subject.spend)))
+        if yes and not sure and call.passphrase.asks and not said_yes("Type yes"):
+            raise Refused("not approved; nothing was changed")
         try:
             line.say(line.person.says(view.subject.request_id, yes, now(), os.urandom(32)))
         except ValueError as error:
@@ -121,7 +122,7 @@ def _answered(call: Call, view: RequestView, roster: Roster, verdicts: Verdicts,
     if view.heard_by_enough:
         return
     have = f"{len(kept)} of {charter.n} nodes have it"
-    if view.state == "final":
+    if view.state == Told.FINAL:
         raise Refused(f"the coordinator says that it is signed already, and {have}: ask a node's owner")
     what = "counts once one does" if yes else f"can stop it once {charter.n - charter.t + 1} do"
     raise Waiting(f"{have}, and it {what}: the coordinator carries it on, or give the same command again")
@@ -129,7 +130,7 @@ def _answered(call: Call, view: RequestView, roster: Roster, verdicts: Verdicts,
 
 @contextmanager
 def as_person(call: Call, gatherer: str = "") -> Iterator[tuple[PersonLine, Roster]]:
-    """A person's data directory, unlocked, and the line to the coordinators or to whoever gathers a rescue."""
+    """A person's data directory, unlocked, and the line to the coordinators or to the party that gathers a rescue."""
     with opened(call.place(), "person") as party:
         roster = party.need_roster()
         gathers = gatherer_of(gatherer, roster, "--rescue") if gatherer else None
@@ -161,7 +162,7 @@ def _look(call: Call, line: PersonLine, wanted: set[bytes] | None) -> None:
 def _need_list(line: PersonLine) -> None:
     """PeerError where no coordinator has said what is open."""
     if not line.person.has_listed:
-        raise PeerError(f"{line.where} did not answer {line.person.trouble}".strip())
+        raise PeerError(line.silence)
 
 
 def _find(call: Call, line: PersonLine, prefix: str) -> RequestView:
@@ -220,7 +221,7 @@ def _title(wallet: Wallet, roster: Roster) -> str:
     return f"wallet {charter.name} ({charter.t} of {charter.n}: {members})"
 
 
-def _text(view: RequestView, roster: Roster) -> str:
+def _text(view: RequestView, roster: Roster, replaced: Sequence[Earlier]) -> str:
     subject = view.subject
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
@@ -230,12 +231,13 @@ def _text(view: RequestView, roster: Roster) -> str:
         f"  {_title(subject.wallet, roster)}",
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
-    rows += [f"  {one_line(line)}" for line in describe(subject.spend)]
+    rows += [f"  {one_line(line)}" for line in describe(subject.spend, replaced)]
     rows += [f"  note {foreign(subject.note)}"] if subject.note else []
+    rows.append(f"  match words: {request_words(subject.request_id)}")
     return "\n".join([*rows, f"  state {view.state}, as the coordinator says"])
 
 
-def _facts(view: RequestView, roster: Roster) -> Facts:
+def _facts(view: RequestView, roster: Roster, replaced: Sequence[Earlier]) -> Facts:
     subject = view.subject
     person = roster.person_of(subject.client)
     return {
@@ -247,6 +249,8 @@ def _facts(view: RequestView, roster: Roster) -> Facts:
         "expires_at_ms": view.expires_at_ms,
         "sent_sats": subject.spend.sent_sats,
         "fee_sats": subject.spend.fee_sats,
-        "lines": list(describe(subject.spend)),
+        "lines": list(describe(subject.spend, replaced)),
         "note": subject.note,
+        "match_words": request_words(subject.request_id),
+        **Unusual.of(subject.spend, replaced).facts(),
     }

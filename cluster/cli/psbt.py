@@ -8,22 +8,31 @@ from pathlib import Path
 
 import click
 
-from cluster.charter_words import participant_names
-from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import ClientCall, as_client, book_of, wallet_of
-from cluster.cli.sign import formed, read_psbt
-from cluster.client_line import now
-from cluster.client_views import SigningView
-from cluster.cosigning import answer_in, prepared, script_parts
+from cluster.cli.backup import backup_file
+from cluster.cli.book import book_of, wallet_of
+from cluster.cli.call import NETWORKS, Call, common, passphrase_options
+from cluster.cli.clients import ClientCall, as_client, requests_for
+from cluster.cli.places import placed
+from cluster.cli.psbt_files import PsbtFile, need_free
+from cluster.devices.asked import Asked
+from cluster.devices.client_views import SigningView
+from cluster.devices.replaced import signed_before
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
-from cluster.journal import FinalKept
-from cluster.messages import Cosigned
-from cluster.party import opened, read_config
-from cluster.routes import Route
-from cluster.schemes import Blame, Wallet
-from cluster.storage import write_public
-from cluster.subjects import BadRequest, Signed, Subject, ended
-from cluster.wallet_book import Asked, WalletBook
+from cluster.letters.kinds import Cosigned
+from cluster.process.config import read_config
+from cluster.process.device_line import now
+from cluster.process.party import opened
+from cluster.records.journal import FinalKept
+from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
+from cluster.requests.subject import BadRequest, Signed, ended
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import read_backup
+from cluster.wallets.charter_words import participant_names
+from cluster.wallets.routes import Route
+from cluster.wallets.scheme import Blame
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Earlier, Unusual, odd_fee, refund_line, swap_lines
 from taproot import (
     FinalTransaction,
     Network,
@@ -36,6 +45,7 @@ from taproot import (
     signing_tasks,
     strip,
 )
+from taproot.spend import Swap
 
 __all__ = ["psbt"]
 
@@ -55,19 +65,30 @@ def psbt() -> None:
 )
 def show(call: Call, *, file: Path, wallet: str) -> None:
     """Show what FILE would do, and who has given what so far. This proves nothing: nodes read for themselves."""
-    data, _ = read_psbt(file)
-    place = call.place()
+    data, place = PsbtFile.read(file).psbt, call.place_if_any("client")
     known: list[Wallet] = []
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
-            book = book_of(party)
-            wanted = (wallet_of(book, wallet),) if wallet else book.wallets.values()
-            known = [one.wallet for one in wanted if one.wallet is not None]
+    replaces = tuple[Earlier, ...]()
+    if place is None and call.network is None:
+        call.output.talk(
+            "there is no wallet here: addresses are written as on mainnet, unless --network says"
+        )
+    network = Network(call.network or (NETWORKS[-1] if place is None else place.network))
     try:
-        facts = _inspected(data, Network(read_config(place).network), known)
+        if place is not None and read_config(place).role == "client":
+            with opened(place, "client") as party:
+                book = book_of(party)
+                wanted = (wallet_of(book, wallet),) if wallet else book.wallets.values()
+                known = [one.wallet for one in wanted if one.wallet is not None]
+                facts = _inspected(data, network, known)
+                txids = {bytes.fromhex(one.outpoint[:64])[::-1] for one in facts.inputs}
+                replaces = signed_before(requests_for(party, book, txids), facts)
+        else:
+            facts = _inspected(data, network, known)
     except PsbtRefused as refused:
         raise UsageError(f"{file}: {refused}") from None
-    call.output.give(_facts(facts), "\n".join(_lines(facts)))
+    fee = "" if facts.fee_sats is None else odd_fee(facts.fee_sats, facts.sent_sats, facts.vsize)
+    unusual = Unusual(network, facts.locks, fee, replaces)
+    call.output.give({**_facts(facts), **unusual.facts()}, "\n".join([*_lines(facts), *unusual.lines()]))
 
 
 def _inspected(data: bytes, network: Network, known: Iterable[Wallet]) -> PsbtFacts:
@@ -95,21 +116,18 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
 
     Nonces and signatures that stand in FILE are left out, so that a stale round is never continued.
     """
-    data, form = read_psbt(file)
-    with opened(call.place(), "client") as party:
-        found = wallet_of(book_of(party), wallet).wallet
-        assert found is not None  # wallet_of gives finished ones only
-        roster = party.need_roster()
-        route = _route(found, leaf)
-        quorum = _quorum(found, route, participant_names(found.charter, roster), signers)
-        try:
-            clean = strip(data)
-            filled = prepared(clean, found, _spend(clean, found, route), route, quorum)
-        except PsbtRefused as refused:
-            raise UsageError(f"{file}: {refused}") from None
-        names = [participant_names(found.charter, roster)[i] for i in sorted(quorum)]
-    target = out or file.with_name(f"{file.stem}.export{file.suffix or '.psbt'}")
-    write_public(target, formed(filled, form), replace=False)
+    brought = PsbtFile.read(file)
+    found, roster = _kept(call.place("client"), wallet)
+    route, everyone = _route(found, leaf), participant_names(found.charter, roster)
+    quorum = _quorum(found, route, everyone, signers)
+    try:
+        clean = placed(call, found, strip(brought.psbt))
+        filled = prepared(clean, found, _spend(clean, found, route), route, quorum)
+    except PsbtRefused as refused:
+        raise UsageError(f"{file}: {refused}") from None
+    names = [everyone[i] for i in sorted(quorum)]
+    target = out or brought.beside("export")
+    brought.write(target, filled)
     call.output.give(
         {"psbt": str(target), "wallet": found.charter.name, "leaf": leaf, "signers": names},
         f"{target}: for {', '.join(names)}",
@@ -131,22 +149,15 @@ def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None,
 
     A PSBT with nonces only is not for this command: `assent sign` takes it.
     """
-    data, form = read_psbt(file)
-    target = out or (None if tx else file.with_name(f"{file.stem}.signed{file.suffix or '.psbt'}"))
-    if target is not None and target.exists():
-        raise UsageError(f"{target}: this exists already, and is not overwritten; name another with --out")
-    with as_client(call) as client:
-        book = client.book()
-        found = wallet_of(book, wallet).wallet
-        assert found is not None  # wallet_of gives finished ones only
-        route = _route(found, leaf)
-        try:
-            spend = _spend(strip(data), found, route)
-            final = _finished(client, book, found, route, spend, data)
-        except PsbtRefused as refused:
-            raise UsageError(f"{file}: {refused}") from None
+    brought = PsbtFile.read(file)
+    data, target = brought.psbt, out or (None if tx else brought.beside("signed"))
+    need_free(target)
+    try:
+        found, final = _imported(call, wallet, leaf, data)
+    except PsbtRefused as refused:
+        raise UsageError(f"{file}: {refused}") from None
     if target is not None:
-        write_public(target, formed(final.psbt, form), replace=False)
+        brought.write(target, final.psbt)
     call.output.give(
         {
             "wallet": found.charter.name,
@@ -157,6 +168,43 @@ def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None,
         },
         final.tx.hex() if tx else str(target),
     )
+
+
+def _kept(place: DataDir, name: str) -> tuple[Wallet, Roster]:
+    """A wallet that a client has, or a running node, and the roster."""
+    if read_config(place).role == "client":
+        with opened(place, "client") as party:
+            found = wallet_of(book_of(party), name).wallet
+            assert found is not None  # wallet_of gives finished ones only
+            return found, party.need_roster()
+    backup, found = read_backup(backup_file(place, name)[2])
+    return found, backup.read_roster()
+
+
+def _imported(call: Call, name: str, leaf: str, data: bytes) -> tuple[Wallet, FinalTransaction]:
+    """The finished transaction; at a client the nodes are told of it, if it asked them."""
+    place = call.place("client")
+    if read_config(place).role != "client":
+        found, roster = _kept(place, name)
+        route = _route(found, leaf)
+        return found, _finished(
+            found, roster, route, _spend(placed(call, found, strip(data)), found, route), data
+        )
+    with as_client(call, pays=True) as client:
+        kept = wallet_of(client.book, name).wallet
+        assert kept is not None  # wallet_of gives finished ones only
+        route = _route(kept, leaf)
+        spend = _spend(placed(call, kept, strip(data)), kept, route)
+        asked = [
+            one
+            for one in client.asked_before(spend)
+            if one.parts
+            and one.subject.spend.unsigned_tx == spend.unsigned_tx
+            and one.subject.route.name == route.name
+        ]
+        if asked:
+            return kept, _cosigned(client, asked, data)
+        return kept, _finished(kept, client.party.need_roster(), route, spend, data)
 
 
 def _route(wallet: Wallet, leaf: str) -> Route:
@@ -193,29 +241,30 @@ def _spend(psbt: bytes, wallet: Wallet, route: Route) -> Spend:
     )
 
 
-def _finished(
-    client: ClientCall, book: WalletBook, wallet: Wallet, route: Route, spend: Spend, data: bytes
-) -> FinalTransaction:
-    """The finished transaction: of a request that the nodes signed, or by a leaf in which no node stands."""
-    asked = [
-        one
-        for one in book.asked.values()
-        if one.parts
-        and one.subject.spend.unsigned_tx == spend.unsigned_tx
-        and one.subject.route.name == route.name
-    ]
-    if asked:
-        return _cosigned(client, asked, data)
-    if (route.nodes and route.group.gives_nonces) or route.approvals:
-        raise UsageError("no node has signed this yet: give the PSBT with the nonces to `assent sign` first")
-    tasks = signing_tasks(strip(data), spend, wallet.public, route.leaf)
-    parts = script_parts(route, wallet, spend, tasks, data)
-    given = {part.participant: part.psigs for part in parts}
-    needed = route.least
-    if len(given) < needed:
-        raise NoQuorum(f"{len(given)} of {needed} signatures of that leaf are in the PSBT")
-    chosen = dict(sorted(given.items())[:needed])
-    return finish(strip(data), spend, tasks, route.group.aggregate((), chosen, tasks))
+def _finished(wallet: Wallet, roster: Roster, route: Route, spend: Spend, data: bytes) -> FinalTransaction:
+    """The finished transaction from the PSBT alone: the nodes' request is not known here, or none had a part in it."""
+    if not route.approvals and not route.group.gives_nonces:
+        tasks = signing_tasks(strip(data), spend, wallet.public, route.leaf)
+        given = {part.participant: part.psigs for part in script_parts(route, wallet, spend, tasks, data)}
+        if len(given) < route.least:
+            raise NoQuorum(f"{len(given)} of {route.least} signatures of that leaf are in the PSBT")
+        chosen = dict(sorted(given.items())[: route.least])
+        return finish(strip(data), spend, tasks, route.group.aggregate((), chosen, tasks))
+    try:
+        joined = joined_in(wallet, spend, route, data)
+    except Blame as blame:
+        raise Refused(f"not finished: {_blamed(wallet, roster, blame)}") from None
+    if joined is None:
+        raise UsageError(
+            "no node has signed this yet, or whoever signs last has not: give the PSBT with the nonces to "
+            "`assent sign` first, and what that writes to them"
+        )
+    return finish(strip(data), spend, *joined)
+
+
+def _blamed(wallet: Wallet, roster: Roster, blame: Blame) -> str:
+    names = participant_names(wallet.charter, roster)
+    return f"the signature of {', '.join(names[i] for i in blame.culprits)} is not valid for it"
 
 
 def _cosigned(client: ClientCall, asked: list[Asked], data: bytes) -> FinalTransaction:
@@ -227,30 +276,32 @@ def _cosigned(client: ClientCall, asked: list[Asked], data: bytes) -> FinalTrans
             signed = ended(one.subject, one.parts, said)
             final = one.subject.finish(signed)
         except Blame as blame:
-            names = participant_names(one.subject.wallet.charter, client.party.need_roster())
-            why = f"the signature of {', '.join(names[i] for i in blame.culprits)} is not valid for it"
+            why = _blamed(one.subject.wallet, client.party.need_roster(), blame)
             continue
         except BadRequest as bad:
             why = str(bad) if bad.code != "cosign-parts" else why
             continue
-        _remember(client, one.subject, signed, final)
+        _remember(client, one, signed, final)
         _tell(client, one, said)
         return final
     raise Refused(f"not finished: {why}")
 
 
-def _remember(client: ClientCall, subject: Subject, signed: Signed, final: FinalTransaction) -> None:
+def _remember(client: ClientCall, asked: Asked, signed: Signed, final: FinalTransaction) -> None:
+    subject = asked.subject
     kept = FinalKept(
         now().wall_ms, subject.request_id, signed.signatures, signed.signers, final.tx, *subject.next_indexes
     )
     client.party.remember(kept, wallet_id=subject.wallet.wallet_id)
+    client.book.apply(kept, subject.wallet.wallet_id)
+    asked.apply(kept)
 
 
 def _tell(client: ClientCall, asked: Asked, said: Cosigned) -> None:
     """Hand the last parts in, so that the nodes close the request; the transaction is finished in any case."""
     try:
         with client.line() as line:
-            view = SigningView(asked.subject, asked.request, state="cosigning", parts=asked.parts)
+            view = SigningView(asked, state="cosigning", parts=asked.parts)
             line.client.signing[asked.subject.request_id] = view
             line.say(line.client.cosign(asked.subject.request_id, said, now(), os.urandom(32)))
             told = line.wait(lambda: view.final is not None, _TELL_S)
@@ -285,6 +336,7 @@ def _facts(facts: PsbtFacts) -> dict[str, object]:
                 "script_signatures": one.script_signatures,
                 "key_signature": one.key_signature,
                 "final": one.final,
+                **_swap_facts("refund", one.refund),
             }
             for one in facts.inputs
         ],
@@ -293,6 +345,8 @@ def _facts(facts: PsbtFacts) -> dict[str, object]:
                 "amount_sats": one.amount_sats,
                 "address": one.address,
                 "script": one.script.hex(),
+                **_swap_facts("swap", one.swap),
+                **({"unproven": one.unproven.code} if one.unproven else {}),
                 "path": None if one.path is None else str(one.path),
             }
             for one in facts.outputs
@@ -300,10 +354,20 @@ def _facts(facts: PsbtFacts) -> dict[str, object]:
     }
 
 
+def _swap_facts(key: str, swap: Swap | None) -> dict[str, object]:
+    if swap is None:
+        return {}
+    return {
+        key: {
+            "payee": f"node:{swap.invoice.payee.hex()}",
+            "invoice": swap.invoice.text,
+            "refund_height": swap.timeout,
+        }
+    }
+
+
 def _lines(facts: PsbtFacts) -> list[str]:
     lines = [f"{facts.stage}; version {facts.version}, transaction {facts.txid_hex}"]
-    if facts.locktime:
-        lines.append(f"locked until {facts.locktime} (a height below 500000000, else a time)")
     for i, one in enumerate(facts.inputs):
         whose = "not known here" if one.path is None else f"ours at {one.path}"
         counts = (
@@ -316,8 +380,12 @@ def _lines(facts: PsbtFacts) -> list[str]:
         given += ["final"] if one.final else ["signed"] if one.key_signature else []
         amount = "unknown amount" if one.amount_sats is None else f"{one.amount_sats:_}sat"
         lines.append(f"input {i}: {amount}, {whose}; {', '.join(given) or 'nothing given'}")
+        lines.append(f"  coin {one.outpoint}")
+        lines += [f"  {refund_line(one.amount_sats or 0, one.refund)}"] if one.refund else []
     for i, out in enumerate(facts.outputs):
         whose = "" if out.path is None else f" (ours at {out.path})"
         lines.append(f"output {i}: {out.amount_sats:_}sat to {out.address or out.script.hex()[:64]}{whose}")
+        lines += [f"  pays node:{out.swap.invoice.payee.hex()}"] if out.swap else []
+        lines += swap_lines(out.amount_sats, out.swap, out.unproven)
     lines.append("fee unknown" if facts.fee_sats is None else f"fee {facts.fee_sats:_}sat")
     return lines

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from typing import cast
+from collections.abc import Mapping
 
 import click
 
+from cluster.cli.asking import ask, proven
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.owner import ask_node, proven
 from cluster.errors import Refused
-from cluster.heads import NO_ANCHOR
+from cluster.machine.clocks_apart import apart_words
+from cluster.owner.answers import Heads, NodeStatus, PeerShown
+from cluster.records.chain import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
-
-Facts = dict[str, object]
 
 _LOST = """\
 Ending it means: you accept that records are lost. Every budget counts as used up until its window has passed.
@@ -25,6 +25,9 @@ Ending it means: you know that only one process of this node runs, and that its 
 _NEXT_TIME = (
     "    for next time: an anchor, and it starts alone (`anchor:` in config.yaml, docs/howto/run-a-node.md)"
 )
+
+ALL_RIGHT: Mapping[str, int] = {}
+"""No clock is wrong."""
 
 _ITS_DISK = "    or stop it, bring back the anchor that it last wrote, and start it again"
 
@@ -38,8 +41,8 @@ def quarantine() -> None:
 @common
 def show(call: Call) -> None:
     """Show whether this node's records are the newest, and how its peers stand."""
-    heads = cast("Facts", ask_node(call.place(), {"do": "status"})["heads"])
-    call.output.give(heads, "\n".join(head_lines(heads)))
+    facts = ask(call.place(), {"do": "status"}, NodeStatus)
+    call.output.give(facts.heads, "\n".join(head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)))
 
 
 @quarantine.command("end")
@@ -52,46 +55,51 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
     call.output.talk(_DEALT if peer else _LOST)
     if not yes and call.passphrase.asks and not click.confirm("End the quarantine?", err=True):
         raise Refused("not ended; nothing was changed")
-    reply = proven(call, call.place(), {"do": "end-quarantine", "peer": peer})
+    reply = proven(call, call.place(), {"do": "end-quarantine", "peer": peer}, dict[str, object])
     text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply['lineage']}"
     call.output.give({"peer": peer, "ended": True, "lineage": reply["lineage"]}, text)
 
 
-def head_lines(heads: Facts) -> list[str]:
-    """How record chains stand, in lines."""
-    rows = []
-    kept = cast("Facts | None", heads["quarantine"])
+def head_lines(heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, int] = ALL_RIGHT) -> list[str]:
+    """How record chains stand, in lines; a machine whose clock is wrong is not called a missing one."""
+    kept, rows = heads.quarantine, []
     if kept is not None:
         rows.append(
-            f"  QUARANTINE: {kept['records_here']} records are here, and {kept['seen_by']} knows of "
-            f"{kept['records_seen']}: an older copy, so nothing is signed (docs/howto/a-restored-disk.md)"
+            f"  QUARANTINE: {kept.records_here} records are here, and {kept.seen_by} knows of "
+            f"{kept.records_seen}: an older copy, so nothing is signed (docs/howto/a-restored-disk.md)"
         )
-    elif not heads["settled"]:
+    elif not heads.settled and (clock_off_ms or wrong_clocks.keys() & set(heads.waits_of)):
+        rows.append(
+            "  records unproven: nothing is signed yet; it goes on by itself once the clocks are right"
+        )
+    elif not heads.settled:
         rows += _unproven_lines(heads)
-    for peer in cast("list[Facts]", heads["peers"]):
-        rows.append(_peer_line(peer))
-    return rows
+    unheard = "not to be heard by this clock" if clock_off_ms else ""
+    wrong = {name: f"its clock is {apart_words(ms)}" for name, ms in wrong_clocks.items()}
+    return rows + [_peer_line(peer, wrong.get(peer.name, unheard)) for peer in heads.peers]
 
 
-def _unproven_lines(heads: Facts) -> list[str]:
+def _unproven_lines(heads: Heads) -> list[str]:
     """What a node that may not be the newest waits for, and the ways out."""
-    count = cast("int", heads["waits_for"])
+    count, peers = heads.waits_for, ", ".join(heads.waits_of)
     if not count:
         return ["  records unproven: nothing is signed for a few seconds more, in which its peers may object"]
-    silent = cast("list[str]", heads["waits_of"])
-    peers = ", ".join(silent) if count == len(silent) else f"{count} of {', '.join(silent)}"
+    if count != len(heads.waits_of):
+        peers = f"{count} of {peers}"
     return [
-        f"  records unproven: nothing is signed yet; missing answers: {peers} (anchor: {heads['anchor']})",
+        f"  records unproven: nothing is signed yet; missing answers: {peers} (anchor: {heads.anchor})",
         "    either start and connect them: then it goes on by itself",
         "    or end the wait: `assent quarantine end`; budgets then count as used up until their windows have passed",
-        _NEXT_TIME if heads["anchor"] == NO_ANCHOR.fault else _ITS_DISK,
+        _NEXT_TIME if heads.anchor == NO_ANCHOR.fault else _ITS_DISK,
     ]
 
 
-def _peer_line(peer: Facts) -> str:
-    heard = "not heard since this start" if peer["heard_s"] is None else f"heard {peer['heard_s']} s ago"
-    parts = [heard, *([f"{peer['records']} records"] if "records" in peer else [])]
-    parts += [f"FROZEN: {name}" for name in cast("list[str]", peer.get("frozen") or [])]
-    parts += ["HIDDEN: off, cut off, or kept from us by the coordinator"] if peer["hidden"] else []
-    parts += [f"DOUBTED: {peer['doubt']}, nothing is signed with it"] if peer["doubt"] else []
-    return f"  peer {peer['name']}: {', '.join(parts)}"
+def _peer_line(peer: PeerShown, clock: str) -> str:
+    parts = [
+        clock or ("not heard since this start" if peer.heard_s is None else f"heard {peer.heard_s} s ago")
+    ]
+    parts += [] if peer.records is None else [f"{peer.records} records"]
+    parts += [f"FROZEN: {name}" for name in peer.frozen or ()]
+    parts += ["HIDDEN: off, cut off, or kept from us by the coordinator"] if peer.hidden and not clock else []
+    parts += [f"DOUBTED: {peer.doubt}, nothing is signed with it"] if peer.doubt else []
+    return f"  peer {peer.name}: {', '.join(parts)}"

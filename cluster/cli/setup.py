@@ -14,24 +14,30 @@ from cluster.cli.anchors import anchor_advice, anchored, new_anchor
 from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.output import words_table
 from cluster.cli.profile_files import first_policy, read_profile_files
-from cluster.codec import encode
+from cluster.cli.seed_words import show_words
+from cluster.cli.values import said_yes
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.journal import RosterKept, note
-from cluster.keys import Seed
-from cluster.party import ROLES, Config, opened, public_file, seal_seed, write_config
-from cluster.public_part import (
-    HOST_KEYS,
+from cluster.joining.party import part_of
+from cluster.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
+from cluster.keys.seed import Seed
+from cluster.letters.codec import encode
+from cluster.process.config import ROLES, Config, write_config
+from cluster.process.party import opened, public_file, seal_seed
+from cluster.records.chain import Record
+from cluster.records.journal import RosterKept, note
+from cluster.roster.file import read_roster_file, write_roster_file
+from cluster.roster.public_part import (
     PublicPart,
     own_entry,
     read_public_part,
     roster_of,
     write_public_part,
 )
-from cluster.records import Record
-from cluster.roster import MAX_ROLES, NAME, ROSTER_VERSION, Roster, RosterError, match_words
-from cluster.roster_file import read_roster_file, write_roster_file
-from cluster.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
-from cluster.storage import DataDir, Store, read_file, write_private, write_public
+from cluster.roster.roster import MAX_ROLES, NAME, Roster, RosterError, match_words
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import MAX_FILE_BYTES, write_private, write_public
+from cluster.storage.store import Store
 
 __all__ = [
     "free_place",
@@ -41,7 +47,6 @@ __all__ = [
     "make_part",
     "read_roster",
     "roster",
-    "show_words",
 ]
 
 
@@ -141,7 +146,7 @@ def kdf_cost(memory_mib: int | None) -> KdfCost:
     """The cost of one guess of the passphrase: the default, or less memory down to the floor."""
     if memory_mib is None:
         return DEFAULT_COST
-    least, most = MINIMUM_COST.memory_kib // 1024, 1024
+    least, most = (cost.memory_kib // 1024 for cost in (MINIMUM_COST, MAXIMUM_COST))
     if not least <= memory_mib <= most:
         raise UsageError(f"--kdf-memory: between {least} and {most} MiB")
     return KdfCost(memory_mib * 1024, DEFAULT_COST.passes if memory_mib > least else MINIMUM_COST.passes)
@@ -187,24 +192,7 @@ def make_part(
     config: Config, seed: Seed, listen: str, roles: tuple[str, ...], person: str = ""
 ) -> PublicPart:
     """The public part of a party with this seed; `roles` are a node's one or a person's, `person` a client's."""
-    keys = seed.keys(config.network)
-    is_node = config.role == "node"
-    default_roles = (config.name,) if is_node else ()
-    return PublicPart(
-        version=ROSTER_VERSION,
-        network=config.network,
-        role=config.role,  # type: ignore[arg-type]  # the option's choices are exactly these
-        name=config.name,
-        identity=keys.identity().public,
-        transport=keys.transport().public,
-        host_pubkeys=tuple(keys.host_key(i).point().to_bytes() for i in range(HOST_KEYS)) if is_node else (),
-        signing_pubkeys=tuple(keys.musig2_key(i).point().to_bytes() for i in range(HOST_KEYS))
-        if is_node
-        else (),
-        roles=roles or default_roles,
-        endpoint=listen,
-        person=person,
-    )
+    return part_of(seed, config.role, config.name, config.network, roles=roles, listen=listen, person=person)
 
 
 def make_datadir(
@@ -224,25 +212,20 @@ def make_datadir(
     """
     sealed = seal_seed(seed, passphrase, cost)
     place.create()
-    write_private(place.config_file, write_config(config), replace=False)
-    with Store.create(place.database) as store:
-        fill(store)
-        store.append(records)
-    identity = seed.keys(config.network).identity()
-    write_public(public_file(place), write_public_part(part, identity), replace=False)
-    write_private(place.seed_file, sealed, replace=False)
-
-
-def show_words(call: Call, seed: Seed) -> None:
-    """Show the seed words, once, to the person only: stderr, never a file, never JSON."""
-    words = seed.words()
-    call.output.talk(
-        "\nWrite these 24 words on paper, in order. They are shown once, and nobody can show them again:\n"
-    )
-    call.output.talk(words_table(words))
-    call.output.talk("")
-    if call.passphrase.asks:
-        click.pause("Press any key when you have written them down...", err=True)
+    before = set(place.path.iterdir())
+    try:
+        write_private(place.config_file, write_config(config), replace=False)
+        with Store.create(place.database) as store:
+            fill(store)
+            store.append(records)
+        identity = seed.keys(config.network).identity()
+        write_public(public_file(place), write_public_part(part, identity), replace=False)
+        write_private(place.seed_file, sealed, replace=False)
+    except BaseException:
+        # Half a directory would stand in the way of the next try; its words were shown to nobody yet.
+        for file in set(place.path.iterdir()) - before:
+            file.unlink()
+        raise
 
 
 # The roster.
@@ -299,10 +282,7 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
         words = match_words("roster", exact)
         if not yes:
             call.output.talk(_roster_text(proposed, words))
-            answer = click.prompt(
-                "Do all parties see these twelve words? Type yes", default="no", show_default=False, err=True
-            )
-            if answer.strip().lower() != "yes":
+            if not said_yes("Do all parties see these twelve words? Type yes"):
                 raise StateError("the roster was not accepted; nothing was changed")
         if party.roster is None:
             party.remember(RosterKept(time.time_ns() // 1_000_000, exact))
@@ -310,16 +290,27 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
 
 
 def read_roster(path: Path) -> Roster:
-    """The roster in a file; ConfigError says what is wrong with it."""
+    """The roster in a file of its own, or in a wallet's backup: after a fire there may be nothing but a print.
+
+    ConfigError says what is wrong with it.
+    """
+    data = read_brought(path, max_bytes=8 * MAX_FILE_BYTES)  # as long as a backup may be
     try:
-        return read_roster_file(read_file(path))
+        return read_roster_file(data)
     except RosterError as error:
+        if b"ASSENT1/" not in data and b"assent-backup" not in data:
+            raise ConfigError(f"{path}: {error}") from None
+    from cluster.wallets.backup import BackupError, read_backup
+
+    try:
+        return read_backup(data)[0].read_roster()
+    except BackupError as error:
         raise ConfigError(f"{path}: {error}") from None
 
 
 def _read_part(path: Path) -> PublicPart:
     try:
-        return read_public_part(read_file(path))
+        return read_public_part(read_brought(path, max_bytes=MAX_FILE_BYTES))
     except RosterError as error:
         raise ConfigError(f"{path}: {error}") from None
 

@@ -2,32 +2,38 @@
 
 from __future__ import annotations
 
-import base64
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
 
+from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import ClientCall, as_client, duration_s, wallet_of
-from cluster.cli.intents import read_intent_file
-from cluster.cli.output import Facts, foreign
-from cluster.cli.verdicts import Verdicts, outcome_error, tell_news
-from cluster.client_line import ClientLine, now
-from cluster.client_views import ENDED, SigningView
-from cluster.cosigning import with_parts
+from cluster.cli.clients import ClientCall, as_client
+from cluster.cli.intent import read_intent_file
+from cluster.cli.output import foreign
+from cluster.cli.places import placed
+from cluster.cli.psbt_files import PsbtFile, need_free
+from cluster.cli.values import duration_s
+from cluster.cli.verdicts import Verdicts, outcome_error, say_used, tell_news
+from cluster.devices.asked import Asked, same_request
+from cluster.devices.client_views import ENDED, SigningView
+from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError
-from cluster.journal import ClosedKept, CosigningKept, FinalKept, RequestKept
-from cluster.messages import NO_ID, Request
-from cluster.storage import read_file, write_public
-from cluster.subjects import BadRequest, Subject, describe
-from cluster.wallet_book import Asked, Proposed, WalletBook
-from policy import describe as describe_spend
-from taproot import MAX_PSBT_BYTES, FinalTransaction
+from cluster.letters.kinds import NO_ID, Request
+from cluster.letters.states import Told
+from cluster.process.device_line import ClientLine, now
+from cluster.requests.cosign_psbt import with_parts
+from cluster.requests.request_words import request_words
+from cluster.requests.subject import BadRequest, Subject, read_once
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Unusual
+from policy.profile.spend_words import describe as describe_spend
+from taproot import SignedTransaction
 
-__all__ = ["ask", "formed", "read_psbt", "sign"]
-
-_MAGIC = b"psbt\xff"
+__all__ = ["ask", "give_partly", "sign"]
 
 
 @click.command()
@@ -42,6 +48,7 @@ _MAGIC = b"psbt\xff"
     help="The intent that a device signed (`assent intent make`).",
 )
 @click.option("--leaf", default="", help="The recovery leaf by which to spend (default: the ordinary way).")
+@click.option("--swap", default="", metavar="ID", help="Add the proof that it pays this swap's invoice.")
 @click.option("--out", type=click.Path(path_type=Path), help="Where to write the signed PSBT.")
 @click.option("--tx", is_flag=True, help="Print the finished transaction as hex; a PSBT only with --out.")
 @click.option(
@@ -58,6 +65,7 @@ def sign(
     note: str,
     intent: Path | None,
     leaf: str,
+    swap: str,
     out: Path | None,
     tx: bool,
     timeout: str,
@@ -69,68 +77,78 @@ def sign(
     node signs last, the PSBT that is written is for them; `assent psbt import` takes it back.
     """
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
-    psbt, form = read_psbt(file)
+    brought = PsbtFile.read(file)
     signed = None if intent is None else read_intent_file(intent)
-    target = _target(file, out, tx=tx)
-    with as_client(call) as client:
-        book = client.book()
-        body = Request(psbt, note, NO_ID, signed, leaf)
-        subject = _understood(file, wallet_of(book, wallet), body, client.party.part.identity)
-        _tell_spend(call, subject, note)
-        earlier = _earlier(book, subject)
+    target = out or (None if tx else brought.beside("signed"))
+    with as_client(call, pays=True) as client, _refused(file):
+        known = wallet_of(client.book, wallet).wallet
+        assert known is not None  # wallet_of gives finished ones only
+        psbt = placed(call, known, brought.psbt)
+        body = Request(_proven(client, known, psbt, swap), note, NO_ID, signed, leaf)
+        subject = read_once(known, body, client.party.part.identity)
+        before = client.asked_before(subject.spend)
+        unusual = Unusual.of(subject.spend, signed_before(before, subject.spend))
+        _tell_spend(call, subject, unusual, note)
+        earlier = same_request(before, subject, now().wall_ms)
         if earlier is not None and earlier.signed is not None:
             call.output.talk("this was signed before; here it is again")
-            final, verdicts = earlier.subject.finish(earlier.signed), Verdicts(client.party.need_roster())
-            request_id = earlier.subject.request_id
+            asked, signatures, verdicts = (
+                earlier.subject,
+                earlier.signed,
+                Verdicts(client.party.need_roster()),
+            )
+            final = SignedTransaction(asked.finalise(signatures), asked.spend.txid)
+            need_free(target, brought.formed(asked.finish(signatures).psbt))
+        elif earlier is not None and earlier.parts:
+            view = SigningView(earlier, "cosigning", parts=earlier.parts)
+            verdicts = Verdicts(client.party.need_roster())
+            give_partly(call, view, brought, out, verdicts, unusual)
+            return
         else:
+            need_free(target)
             view, verdicts = ask(client, subject, earlier, timeout_s, life_s)
-            request_id = view.subject.request_id
-            if view.final is None:
-                _give_partly(call, view, out or _beside(file, "cosign"), form, verdicts)
+            if view.final is None or view.signed is None:
+                give_partly(call, view, brought, out, verdicts, unusual)
                 return
-            final = view.final
-    if target is not None:
-        write_public(target, formed(final.psbt, form), replace=False)
-        call.output.talk(f"signed PSBT: {target}")
-    facts = _signed_facts(request_id, subject, final, target, verdicts)
-    call.output.give(facts, final.tx.hex() if tx else str(target))
+            asked, signatures, final = view.subject, view.signed, view.final
+        if target is not None:
+            brought.write(target, asked.finish(signatures).psbt)
+            call.output.talk(f"signed PSBT: {target}")
+    facts = _signed_facts(asked.request_id, subject, final, target, verdicts)
+    call.output.give({**facts, **unusual.facts()}, final.tx.hex() if tx else str(target))
 
 
-def read_psbt(path: Path) -> tuple[bytes, str]:
-    """A PSBT as bytes, and its form: `binary`, `base64` or `hex`; UsageError for a file that is none of them."""
+def _proven(client: ClientCall, wallet: Wallet, psbt: bytes, swap: str) -> bytes:
+    """With the proof of each known swap, named or not: without it no node would keep the way back."""
+    if not swap and not client.party.place.coins_file(wallet.wallet_id).exists():
+        return psbt
+    from cluster.cli.swap_proofs import proven
+    from cluster.holdings.book import Book
+    from cluster.holdings.swaps import Swaps
+
     try:
-        data = read_file(path, max_bytes=3 * MAX_PSBT_BYTES)
-    except StateError as error:
-        raise UsageError(str(error)) from None
-    if data.startswith(_MAGIC):
-        return data, "binary"
-    text = b"".join(data.split())
+        with Book.opened(client.party.place, wallet) as book:
+            swaps = Swaps(book)
+            return proven(psbt, wallet, swaps, swaps.named(swap) if swap else None)
+    except StateError as fault:
+        if swap:
+            raise
+        client.call.output.talk(f"not looked at for swaps: {fault}")
+        return psbt
+
+
+@contextmanager
+def _refused(file: Path) -> Iterator[None]:
+    """What cannot be read is not worth asking for, and the second reading may find it while the nodes read too."""
     try:
-        if text[:10].lower() == _MAGIC.hex().encode():
-            return bytes.fromhex(text.decode("ascii")), "hex"
-        psbt = base64.b64decode(text, validate=True)
-    except ValueError:
-        psbt = b""
-    if not psbt.startswith(_MAGIC):
-        raise UsageError(f"{path}: this is not a PSBT (binary, base64 or hex)")
-    return psbt, "base64"
-
-
-def _target(file: Path, out: Path | None, *, tx: bool) -> Path | None:
-    """Where the signed PSBT goes, if anywhere; UsageError when something is there already."""
-    target = out or (None if tx else _beside(file, "signed"))
-    if target is not None and target.exists():
-        raise UsageError(f"{target}: this exists already, and is not overwritten; name another with --out")
-    return target
-
-
-def _beside(file: Path, what: str) -> Path:
-    return file.with_name(f"{file.stem}.{what}{file.suffix or '.psbt'}")
+        yield
+    except BadRequest as bad:
+        raise UsageError(f"{file}: {bad}{say_used(bad.code)}") from None
 
 
 def _signed_facts(
-    request_id: bytes, subject: Subject, final: FinalTransaction, target: Path | None, verdicts: Verdicts
-) -> Facts:
+    request_id: bytes, subject: Subject, final: SignedTransaction, target: Path | None, verdicts: Verdicts
+) -> dict[str, object]:
     """What a script is told of a request that is signed."""
     return {
         "request_id": request_id.hex(),
@@ -145,15 +163,17 @@ def _signed_facts(
     }
 
 
-def _give_partly(call: Call, view: SigningView, target: Path, form: str, verdicts: Verdicts) -> None:
+def give_partly(
+    call: Call, view: SigningView, brought: PsbtFile, out: Path | None, verdicts: Verdicts, unusual: Unusual
+) -> None:
     """All nodes of a quorum signed; write the PSBT for whoever signs last."""
-    subject = view.subject
+    subject, target = view.subject, out or brought.beside("cosign")
     charter = subject.wallet.charter
     names = [outsider.name for outsider in charter.outsiders]
     missing = [names[part.participant - charter.n] for part in view.parts if not part.psigs]
-    data = formed(with_parts(subject, view.parts), form)
-    if not (target.is_file() and target.read_bytes() == data):  # the same command again gives the same answer
-        write_public(target, data, replace=False)
+    psbt = with_parts(subject, view.parts)
+    need_free(out, brought.formed(psbt))
+    brought.write(target, psbt)
     leaf = f" --leaf {subject.route.name}" if subject.route.name else ""
     call.output.talk(f"the nodes signed; {', '.join(missing)} signs last: {target}")
     call.output.talk(f"and what comes back: assent psbt import FILE --wallet {charter.name}{leaf}")
@@ -167,51 +187,17 @@ def _give_partly(call: Call, view: SigningView, target: Path, form: str, verdict
             "sent_sats": subject.spend.sent_sats,
             "fee_sats": subject.spend.fee_sats,
             "verdicts": verdicts.facts(),
+            **unusual.facts(),
         },
         str(target),
     )
 
 
-def formed(psbt: bytes, form: str) -> bytes:
-    """The PSBT in the form in which it came."""
-    match form:
-        case "base64":
-            return base64.b64encode(psbt) + b"\n"
-        case "hex":
-            return psbt.hex().encode() + b"\n"
-        case _:
-            return psbt
-
-
-def _understood(file: Path, known: Proposed, body: Request, client: bytes) -> Subject:
-    """Read the PSBT as every node will; what cannot be read is not worth asking for."""
-    assert known.wallet is not None  # wallet_of gives finished ones only
-    try:
-        return describe(known.wallet, body, client)
-    except BadRequest as bad:
-        raise UsageError(f"{file}: {bad}") from None
-
-
-def _tell_spend(call: Call, subject: Subject, note: str) -> None:
-    for line in describe_spend(subject.spend):
+def _tell_spend(call: Call, subject: Subject, unusual: Unusual, note: str) -> None:
+    for line in describe_spend(subject.spend, unusual.replaces):
         call.output.talk(f"  {line}")
     if note:
         call.output.talk(f"  note {foreign(note)}")
-
-
-def _earlier(book: WalletBook, subject: Subject) -> Asked | None:
-    """The same spend with the same note and intent, asked for before and signed, or still alive."""
-    same = [
-        asked
-        for asked in book.asked.values()
-        if (asked.subject.spend_id, asked.subject.note) == (subject.spend_id, subject.note)
-        and asked.subject.intent == subject.intent
-        and (asked.subject.offers == subject.offers or asked.signed is not None)
-        and not asked.closed
-        and (asked.signed is not None or asked.expires_at_ms > now().wall_ms)
-    ]
-    signed = [asked for asked in same if asked.signed is not None]
-    return next(reversed(signed or same), None)
 
 
 def ask(
@@ -221,38 +207,34 @@ def ask(
     timeout_s: int,
     life_s: int,
 ) -> tuple[SigningView, Verdicts]:
-    """Ask, wait, and remember how it ended; the error of DESIGN 9 when it ends, or waits, without a signature.
+    """Ask, wait, and remember how it ended; an error with its exit code when there is no signature (yet).
 
-    What comes back is final, or all but signed by participants that are no nodes (`parts`).
+    What comes back is final, or all but signed by participants that are no nodes (`parts`). BadRequest when the second
+    reading of the PSBT contradicts the first; then nothing is given out, whatever was signed.
     """
     verdicts = Verdicts(client.party.need_roster())
     with client.line() as line:
         view = _said(client, line, subject, earlier, life_s)
-        request_id, wallet_id = view.subject.request_id, subject.wallet.wallet_id
+        client.call.output.talk(f"  match words: {request_words(view.subject.request_id)}")
 
         def over() -> bool:
             tell_news(client.call.output, verdicts, view)
-            if view.state == "rejected" and view.codes == ("request-unknown",):
-                view.state = "unsent"  # the coordinator lost it: the very same letter goes again
+            if view.state == Told.REJECTED and view.codes == ("request-unknown",):
+                view.state = Told.UNSENT  # the coordinator lost it: the very same letter goes again
             return view.final is not None or bool(view.parts) or view.state in ENDED or view.hopeless
 
-        line.wait(over, timeout_s)
-        heard = line.client.cluster.heard
-    if view.final is not None and view.signed is not None:
-        used = view.subject.next_indexes
-        signed = view.signed
-        kept = FinalKept(now().wall_ms, request_id, signed.signatures, signed.signers, view.final.tx, *used)
-        client.party.remember(kept, wallet_id=wallet_id)
+        try:
+            line.wait(over, timeout_s)
+        finally:
+            agrees = view.read_again()  # it has done so already, unless nobody answered
+            if view.final is None and not view.parts and view.state in ENDED:
+                line.say(line.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+            if not agrees and view.fault is not None:
+                raise view.fault
+        heard, silence = line.client.cluster.heard, line.silence
+    if view.final is not None or view.parts:
         return view, verdicts
-    if view.parts and earlier is not None and earlier.parts:
-        view.parts = earlier.parts  # another session's would be a second file for nonces that serve once
-        return view, verdicts
-    if view.parts:
-        client.party.remember(CosigningKept(now().wall_ms, request_id, view.parts), wallet_id=wallet_id)
-        return view, verdicts
-    if view.state in ENDED:
-        client.party.remember(ClosedKept(now().wall_ms, request_id, view.state), wallet_id=wallet_id)
-    raise outcome_error(view, verdicts, line.where, heard=heard)
+    raise outcome_error(view, verdicts, silence, heard=heard)
 
 
 def _said(
@@ -265,21 +247,10 @@ def _said(
     """The request, written down before it leaves: the earlier one again, or a new one."""
     if earlier is not None:
         client.call.output.talk("asking again for the same request")
-        view = SigningView(earlier.subject, earlier.request)
+        view = SigningView(earlier)
         line.client.signing[earlier.subject.request_id] = view
         return view
-    request_id, step = line.client.request(
-        subject.wallet,
-        subject.psbt,
-        subject.note,
-        now(),
-        os.urandom(32),
-        life_ms=life_s * 1000,
-        intent=None if subject.intent is None else subject.intent.signed,
-        leaf=subject.route.name,
-    )
-    view = line.client.signing[request_id]
-    client.party.remember(RequestKept(now().wall_ms, view.request), wallet_id=subject.wallet.wallet_id)
+    request_id, step = line.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
     client.call.output.talk(f"request {request_id.hex()[:16]}")
     line.say(step)
-    return view
+    return line.client.signing[request_id]

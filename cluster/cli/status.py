@@ -2,27 +2,35 @@
 
 from __future__ import annotations
 
-import time
+import os
 from datetime import UTC, datetime
-from typing import cast
 
 import click
+from msgspec import Struct
 
-from cluster.approvals import CLOCK_SKEW_MS
+from cluster.cli.asking import ask
 from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.clients import as_client
-from cluster.cli.owner import ask_node
+from cluster.cli.joining.awaited import awaited
 from cluster.cli.quarantine import head_lines
-from cluster.client_line import now
-from cluster.client_views import NodeView
-from cluster.desk_facts import drill_facts
+from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
-from cluster.heartbeats import HIDDEN_AFTER_MS
-from cluster.party import read_config
+from cluster.letters.states import Stage
+from cluster.machine.clocks_apart import apart_words
+from cluster.owner.answers import CoordinatorStatus, NodeStatus, StoreShown
+from cluster.owner.facts import is_drill_due
+from cluster.peers.heartbeats import HIDDEN_AFTER_MS
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.process.device_line import now
+from cluster.requests.approvals import CLOCK_SKEW_MS
 
 __all__ = ["status"]
 
 ANSWER_S = 10.0
+
+WALLETS_S = 2.0
+"""How long to wait for a word on which wallets there are."""
 
 
 @click.command()
@@ -31,138 +39,196 @@ ANSWER_S = 10.0
 def status(call: Call) -> None:
     """Show how things stand: of this node or coordinator (running), or of the cluster (client)."""
     place = call.place()
-    if read_config(place).role == "client":
-        _cluster(call)
+    joins = awaited(place)
+    if joins is not None and not process_at(place.control_socket):
+        call.output.give(*joins)
         return
-    facts = ask_node(place, {"do": "status"})
-    call.output.give(facts, "\n".join(_lines(facts)))
+    match read_config(place).role:
+        case "client":
+            _cluster(call)
+        case "coordinator":
+            coordinator = ask(place, {"do": "status"}, CoordinatorStatus)
+            call.output.give(coordinator, "\n".join(_coordinator_lines(coordinator)))
+        case _:
+            node = ask(place, {"do": "status"}, NodeStatus)
+            call.output.give(node, "\n".join(_lines(node)))
 
 
 def _cluster(call: Call) -> None:
-    with as_client(call) as client, client.line() as line:
+    with as_client(call, pays=True) as client, client.line() as line:
         view = line.client.cluster
         if not line.wait(lambda: bool(view.nodes), ANSWER_S):
-            raise PeerError(f"{line.where} did not answer {line.client.trouble}".rstrip())
-        roster = client.party.need_roster()
+            raise PeerError(line.silence)
+        search, step = line.client.look_for_wallets(now(), os.urandom(32))
+        line.say(step)
+        line.wait(lambda: search.answered, WALLETS_S)
+        to_take = len(search.listed - client.book.by_id.keys())
+        roster, clocks = client.party.need_roster(), line.client.clocks_apart(now())
+        right_ms = now().wall_ms - clocks.own_ms
         nodes = [
-            {"name": roster.name_of(node), "reach": seen.reach, **_beat_facts(seen)}
+            _node_heard(roster.name_of(node), seen, right_ms)
             for node, seen in view.nodes.items()
             if roster.node(node) is not None
         ]
-        book = client.book()
+        book = client.book
+        coordinators = [
+            {"name": one.name, "endpoint": one.endpoint, "link": one.state} for one in line.coordinators()
+        ]
         facts: dict[str, object] = {
             "role": "client",
             "name": client.party.config.name,
             "network": roster.network,
             "coordinator": line.where,
-            "coordinators": [
-                {"name": one.name, "endpoint": one.endpoint, "link": one.state} for one in line.coordinators()
-            ],
+            "coordinators": coordinators,
             "nodes": nodes,
             "wallets": [
-                {"name": name, "stage": "complete", **drill_facts(found.drilled_ms, now().wall_ms)}
+                {
+                    "name": name,
+                    "stage": found.stage,
+                    "drill_passed_ms": found.drilled_ms,
+                    "drill_due": is_drill_due(found.drilled_ms, now().wall_ms),
+                }
                 for name, found in book.wallets.items()
             ],
+            "wallets_to_take": to_take,
         }
-    call.output.give(facts, "\n".join(_lines(facts)))
+        facts["clock_off_ms"] = clocks.own_ms
+        rows = [f"client {client.party.config.name} on {roster.network}"]
+        rows += [f"  {clocks}"] if clocks.own_ms else []
+        rows += [f"  coordinator {one['name']} at {one['endpoint']}: {one['link']}" for one in coordinators]
+        rows += [_node_line(node) for node in nodes]
+        for name, found in book.wallets.items():
+            rows += [f"  wallet {name}: {found.stage}", *_drill_lines(found.drilled_ms)]
+        rows += (
+            [f"  wallets of the cluster that are not here: {to_take} (assent wallet take)"] if to_take else []
+        )
+    call.output.give(facts, "\n".join(rows))
 
 
-def _beat_facts(seen: NodeView) -> dict[str, object]:
+class _NodeHeard(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A node as a client hears of it; what its heartbeat says is left out where there was none."""
+
+    name: str
+    reach: str
+    clock_off_ms: int | None = None
+    heartbeat_s: int | None
+    hidden: bool
+    records: int | None = None
+    policies: dict[str, str] | None = None
+    frozen: list[str] | None = None
+
+
+def _node_heard(name: str, seen: NodeView, wall_ms: int) -> _NodeHeard:
     """What a node's own heartbeat says; too old, and somebody hides the newer ones or it is off."""
     if seen.beat is None:
-        return {"heartbeat_s": None, "hidden": True}
-    age_ms = time.time_ns() // 1_000_000 - seen.beat.clock_ms
-    return {
-        "heartbeat_s": max(0, age_ms // 1000),
-        "hidden": age_ms > HIDDEN_AFTER_MS + CLOCK_SKEW_MS,
-        "records": seen.beat.chain_height,
-        "policies": {one.wallet_id.hex(): one.policy_digest.hex() for one in seen.beat.wallets},
-        "frozen": [one.wallet_id.hex() for one in seen.beat.wallets if one.frozen],
-    }
+        return _NodeHeard(name=name, reach=seen.reach, heartbeat_s=None, hidden=True)
+    age_ms = wall_ms - seen.beat.clock_ms
+    return _NodeHeard(
+        name=name,
+        reach=seen.reach,
+        clock_off_ms=seen.clock_off_ms(wall_ms),
+        heartbeat_s=max(0, age_ms // 1000),
+        hidden=age_ms > HIDDEN_AFTER_MS + CLOCK_SKEW_MS,
+        records=seen.beat.chain_height,
+        policies={one.wallet_id.hex(): one.policy_digest.hex() for one in seen.beat.wallets},
+        frozen=[one.wallet_id.hex() for one in seen.beat.wallets if one.frozen],
+    )
 
 
-def _node_line(node: dict[str, object]) -> str:
-    parts = [str(node["reach"])]
-    if node.get("heartbeat_s") is not None:
-        parts.append(f"signed heartbeat {node['heartbeat_s']} s ago")
-    parts += ["FROZEN"] if node.get("frozen") else []
-    if node.get("hidden"):
-        new = "" if "records" in node else ", or the coordinator has just started"
-        parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{new}")
-    return f"  node {node['name']}: {', '.join(parts)}"
-
-
-def _lines(facts: dict[str, object]) -> list[str]:
-    rows = [f"{facts['role']} {facts['name']} on {facts['network']}"]
-    if "records" in facts:
-        rows.append(f"  records: {facts['records']}, head {str(facts['record_head'])[:16]}")
-    store = cast("dict[str, object] | None", facts.get("state_store"))
-    rows += [] if store is None else [f"  state store {store['where']}: {_store_state(store)}"]
-    for name, state in cast("dict[str, object]", facts.get("links") or {}).items():
-        rows.append(f"  link {name}: {state}")
-    traffic = cast("dict[str, int]", facts.get("traffic") or {})
-    if traffic:
-        rows.append("  letters: " + ", ".join(f"{count} {what}" for what, count in traffic.items()))
-    for one in cast("list[dict[str, object]]", facts.get("coordinators") or []):
-        rows.append(f"  coordinator {one['name']} at {one['endpoint']}: {one['link']}")
-    for node in cast("list[dict[str, object]]", facts.get("nodes") or []):
-        rows.append(_node_line(node))
-    for wallet in cast("list[dict[str, object]]", facts.get("wallets") or []):
-        rows.append(f"  wallet {wallet['name']}: {wallet['stage']}")
-        if wallet.get("drill_due") and wallet["stage"] == "complete":
-            rows.append(
-                f"    a drill is due: {_drilled(wallet['drill_passed_ms'])} (assent drill at a client)"
-            )
-        if wallet.get("frozen"):
-            rows.append(f"    FROZEN: {wallet['frozen']}")
-        everywhere = cast("dict[str, list[str]]", wallet.get("frozen_everywhere") or {})
-        if everywhere.get("not_heard_of"):
-            rows.append(f"    frozen everywhere, but no answer of {', '.join(everywhere['not_heard_of'])}")
-    if facts["role"] == "node":
-        policies = cast("list[dict[str, object]]", facts["policies"])
-        for one in policies:
-            whose = f", wallet {one['wallet']}" if one["wallet"] else ""
-            rows.append(f"  policy {str(one['digest'])[:16]} in force, version {one['version']}{whose}")
-        rows += [] if policies else ["  NO POLICY in force: everything is refused (assent policy set FILE)"]
-        rows.append(f"  waiting for you: {facts['pending']} (assent pending)")
-        changes = cast("list[dict[str, object]]", facts["policy_changes"])
-        open_ = sum(one["state"] in {"pending", "consented"} for one in changes)
-        rows += [f"  looser policies that wait: {open_} (assent policy changes)"] if open_ else []
-        rows += head_lines(cast("dict[str, object]", facts["heads"]))
-        if facts["clock_in_doubt"]:
-            rows.append("  the clock is in doubt: no budget is given back before `assent clock confirm`")
-    counts = cast("dict[str, int]", facts.get("requests") or {})
-    if any(counts.values()):
-        rows.append(
-            "  requests: " + ", ".join(f"{count} {state}" for state, count in counts.items() if count)
+def _node_line(node: _NodeHeard) -> str:
+    parts, off_ms = [node.reach], node.clock_off_ms
+    if off_ms:
+        # Anyone who keeps its newer words from us could have it look so, too.
+        parts.append(
+            f"its clock is {apart_words(off_ms)}: set it there; if it is right, it is HIDDEN from us"
         )
+    elif node.heartbeat_s is not None:
+        parts.append(f"signed heartbeat {node.heartbeat_s} s ago")
+    parts += ["FROZEN"] if node.frozen else []
+    if node.hidden and not off_ms:
+        new = "" if node.records is not None else ", or the coordinator has just started"
+        parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{new}")
+    return f"  node {node.name}: {', '.join(parts)}"
+
+
+def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
+    rows = _head_lines(facts)
+    if facts.traffic:
+        rows.append("  letters: " + ", ".join(f"{count} {what}" for what, count in facts.traffic.items()))
+    if facts.door is not None:
+        rows.append(f"  door for phones at {facts.door.where}: {', '.join(facts.door.phones) or 'none here'}")
+    rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
+    rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
     return rows + _letter_lines(facts)
 
 
-def _letter_lines(facts: dict[str, object]) -> list[str]:
-    """Bad letters: those that accuse somebody, and those that a bad network may cause."""
-    rows = []
-    for one in cast("list[dict[str, object]]", facts.get("complaints") or []):
-        rows.append(f"  complaint about {one['about']}: {one['code']} ({one['count']} times)")
-    dropped = cast("list[dict[str, object]]", facts.get("dropped") or [])
-    rows += [
-        f"  dropped of {one['about']}, as may happen: {one['code']} ({one['count']} times)" for one in dropped
+def _lines(facts: NodeStatus) -> list[str]:
+    rows, store = _head_lines(facts), facts.state_store
+    rows += [] if store is None else [f"  state store {store.where}: {_store_state(store)}"]
+    rows += _chain_lines(facts)
+    rows += [f"  link {name}: {state}" for name, state in facts.links.items()]
+    for wallet in facts.wallets:
+        rows.append(f"  wallet {wallet.name}: {wallet.stage}")
+        rows += _drill_lines(wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
+        rows += [f"    FROZEN: {wallet.frozen}"] if wallet.frozen else []
+        everywhere = wallet.frozen_everywhere
+        if everywhere is not None and everywhere.not_heard_of:
+            rows.append(f"    frozen everywhere, but no answer of {', '.join(everywhere.not_heard_of)}")
+    for one in facts.policies:
+        whose = f", wallet {one.wallet}" if one.wallet else ""
+        rows.append(f"  policy {one.digest[:16]} in force, version {one.version}{whose}")
+    if not facts.policies:
+        rows.append("  NO POLICY in force: everything is refused (assent policy set FILE)")
+    rows.append(f"  waiting for you: {facts.pending} (assent pending)")
+    open_ = sum(change.state in {"pending", "consented"} for change in facts.policy_changes)
+    rows += [f"  looser policies that wait: {open_} (assent policy changes)"] if open_ else []
+    rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
+    rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
+    if facts.clock_in_doubt and not facts.clock_off_ms:
+        rows.append("  the clock is in doubt: no budget is given back before `assent clock confirm`")
+    return rows + _letter_lines(facts)
+
+
+def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
+    return [
+        f"{facts.role} {facts.name} on {facts.network}",
+        f"  records: {facts.records}, head {facts.record_head[:16]}",
     ]
-    return rows
 
 
-def _store_state(store: dict[str, object]) -> str:
+def _letter_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
+    """Requests, and bad letters: those that accuse somebody, and those that a bad network may cause."""
+    counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
+    rows = [f"  requests: {counts}"] if counts else []
+    rows += [f"  complaint about {one.about}: {one.code} ({one.count} times)" for one in facts.complaints]
+    return rows + [
+        f"  dropped of {one.about}, as may happen: {one.code} ({one.count} times)" for one in facts.dropped
+    ]
+
+
+def _chain_lines(facts: NodeStatus) -> list[str]:
+    """What this node's own source says of the chain, where it has one."""
+    known, trouble = facts.chain, facts.chain_trouble
+    rows = [] if known is None or known.fault else [f"  the chain: block {known.height:_}, by {known.where}"]
+    rows += [f"  the chain: NOT BELIEVED ({known.fault})"] if known is not None and known.fault else []
+    return rows + ([f"  the chain: CANNOT BE ASKED: {trouble}"] if trouble else [])
+
+
+def _store_state(store: StoreShown) -> str:
     """How the state store stands, in a few words."""
-    finding = cast("dict[str, str] | None", store["finding"])
+    finding = store.finding
     if finding is not None:
-        return f"NOT FOLLOWED: {finding['text']}"
-    lag = f"{store['behind']} records behind" if store["behind"] else "holds everything"
-    if store["trouble"]:
-        return f"UNREACHABLE, {lag}: {store['trouble']}"
-    return "is being looked at" if store["state"] == "looking" else lag
+        return f"NOT FOLLOWED: {finding.text}"
+    lag = f"{store.behind} records behind" if store.behind else "holds everything"
+    if store.trouble:
+        return f"UNREACHABLE, {lag}: {store.trouble}"
+    return "is being looked at" if store.state == "looking" else lag
 
 
-def _drilled(passed_ms: object) -> str:
-    if not isinstance(passed_ms, int):
-        return "no share was ever shown to sign"
-    return f"the last one was on {datetime.fromtimestamp(passed_ms / 1000, UTC):%Y-%m-%d}"
+def _drill_lines(passed_ms: int | None) -> list[str]:
+    if not is_drill_due(passed_ms, now().wall_ms):
+        return []
+    last = "no share was ever shown to sign"
+    if passed_ms is not None:
+        last = f"the last one was on {datetime.fromtimestamp(passed_ms / 1000, UTC):%Y-%m-%d}"
+    return [f"    a drill is due: {last} (assent drill at a client)"]

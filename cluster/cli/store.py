@@ -12,10 +12,11 @@ import click
 from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.output import Output
 from cluster.errors import ConfigError, Refused, StateError
-from cluster.keys import Keys
-from cluster.mirroring import open_store, sealer_of, where_of
-from cluster.party import Party, opened, read_config, read_own_part
-from cluster.records import Head
+from cluster.keys.seed import Keys
+from cluster.process.config import read_config
+from cluster.process.party import Party, opened, read_own_part
+from cluster.process.state_mirror import open_store, sealer_of, where_of
+from cluster.records.chain import Head
 from cluster.state_store import StateStore
 from cluster.state_store.checking import Checked, check_by_note, check_store, take_inventory
 from cluster.state_store.config import DirectoryPlace, StorePlace
@@ -26,7 +27,8 @@ from cluster.state_store.reading import look
 from cluster.state_store.renewing import renew as write_anew
 from cluster.state_store.sealing import Sealer
 from cluster.state_store.writing import Writer
-from cluster.storage import DataDir, Store
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
 
 __all__ = ["store"]
 

@@ -1,84 +1,33 @@
-"""`assent wallets`, `address` and `descriptor`: what is public of the wallets known here."""
+"""`assent wallet` and `descriptor`: what is public of the wallets known here."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Mapping
-from typing import cast
+from dataclasses import asdict
+from pathlib import Path
 
 import click
 
-from cluster.backup import read_backup
-from cluster.cli.call import Call, common
-from cluster.cli.clients import book_of, wallet_of
-from cluster.cli.owner import ask_node
-from cluster.desk_facts import wallet_facts
-from cluster.errors import ConfigError, StateError, UsageError
-from cluster.journal import AddressKept
-from cluster.party import opened, read_config
-from cluster.people_records import known_wallets
-from cluster.roster import Roster
-from cluster.schemes import Wallet
-from cluster.storage import DataDir
-from taproot import RECEIVE, PublicWallet, WalletPath
+from cluster.cli.asking import ask
+from cluster.cli.book import book_of, wallet_of
+from cluster.cli.call import Call, common, passphrase_options
+from cluster.cli.values import duration_s
+from cluster.cli.wallet_list import wallets, wallets_of
+from cluster.devices.charter_text import Template
+from cluster.errors import ConfigError, Refused, StateError, UsageError
+from cluster.letters.states import Stage
+from cluster.owner.answers import BackupFile, WalletShown
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.roster.roster import NAME, Roster
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
+from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
+from cluster.wallets.charter_words import charter_lines, leaf_warnings, participant_names
+from cluster.wallets.wallet import Wallet
+from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, same_wallet, wallet_policy
 
-__all__ = ["address", "descriptor", "known_thresholds", "shown_wallet", "wallets"]
-
-
-@click.command()
-@common
-def wallets(call: Call) -> None:
-    """List the wallets known here."""
-    place = call.place()
-    found: list[dict[str, object]]
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
-            found = [
-                wallet_facts(one.wallet, "complete")
-                for one in book_of(party).wallets.values()
-                if one.wallet is not None
-            ]
-    elif read_config(place).role == "person":
-        with opened(place, "person") as party:
-            found = [wallet_facts(wallet, "complete") for wallet in known_wallets(party.records).values()]
-    else:
-        found = cast("list[dict[str, object]]", ask_node(place, {"do": "wallets"})["wallets"])
-    call.output.give(
-        {"wallets": found},
-        "\n".join(_line(one) for one in found) or "no wallet here yet",
-    )
-
-
-def _line(facts: Mapping[str, object]) -> str:
-    """One wallet: how many sign of how many, node or not, and how."""
-    scheme = str(facts["scheme"]).partition(" ")[0]
-    leaves = cast("list[str]", facts["leaves"])
-    more = f"; leaves: {', '.join(leaves)}" if leaves else ""
-    return (
-        f"{facts['name']}: {facts['t']} of {facts['cosigners']}, {scheme}, {facts['network']}, "
-        f"{facts['stage']}{more}"
-    )
-
-
-@click.command()
-@common
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
-@click.option("--new", is_flag=True, help="Client: the next address that was not handed out yet.")
-@click.option("--index", type=click.IntRange(0), help="The address of this index.")
-def address(call: Call, *, wallet: str, new: bool, index: int | None) -> None:
-    """Show a receiving address. None is shown before every owner has confirmed a copy of the backup."""
-    if new and index is not None:
-        raise UsageError("--new and --index do not go together")
-    place = call.place()
-    if read_config(place).role == "client":
-        shown, at = _client_address(place, wallet, new=new, index=index)
-    else:
-        if new:
-            raise UsageError("--new: only a client hands out new addresses; at a node give --index")
-        facts, public = _running_wallet(place, wallet)
-        at = cast("int", facts["next_receive"]) if index is None else index
-        shown = _address(public, at, cast("int", facts["next_receive"]))
-    call.output.give({"address": shown, "index": at, "branch": RECEIVE}, shown)
+__all__ = ["descriptor", "finished", "known_thresholds", "running_wallet", "shown_wallet", "wallet"]
 
 
 @click.command()
@@ -89,55 +38,42 @@ def descriptor(call: Call, *, wallet: str) -> None:
     place = call.place()
     if read_config(place).role == "client":
         with opened(place, "client") as party:
-            public = _finished(wallet_of(book_of(party), wallet).wallet).public
+            public = finished(wallet_of(book_of(party), wallet).wallet).public
     else:
-        _, public = _running_wallet(place, wallet)
+        public = running_wallet(place, wallet)[2].public
     text = public.descriptor()
     call.output.give({"descriptor": text, "fingerprint": public.fingerprint.hex(), "xpub": public.xpub}, text)
 
 
-def _client_address(place: DataDir, name: str, *, new: bool, index: int | None) -> tuple[str, int]:
-    with opened(place, "client") as party:
-        proposed = wallet_of(book_of(party), name)
-        wallet = _finished(proposed.wallet)
-        if index is None:
-            index = proposed.next_address if new else max(0, proposed.next_address - 1)
-        shown = _address(wallet.public, index, wallet.next_receive)
-        if index >= proposed.next_address:
-            party.remember(AddressKept(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
-    return shown, index
-
-
-def _finished(wallet: Wallet | None) -> Wallet:
-    if wallet is None or not wallet.complete:
+def finished(wallet: Wallet | None) -> Wallet:
+    """A wallet that may receive; StateError before every owner has confirmed a copy."""
+    if wallet is None or not wallet.may_receive:
         raise StateError("this wallet is not finished: no address before every owner has confirmed a copy")
     return wallet
 
 
-def _running_wallet(place: DataDir, name: str) -> tuple[dict[str, object], PublicWallet]:
+def running_wallet(place: DataDir, name: str) -> tuple[WalletShown, Backup, Wallet]:
     """A finished wallet of a running node or coordinator; StateError before every owner has confirmed a copy."""
-    found = cast("list[dict[str, object]]", ask_node(place, {"do": "wallets"})["wallets"])
-    fitting = [one for one in found if name in {"", one["name"]}]
+    known = wallets_of(place)
+    fitting = [one for one in known if name in {"", one.name}]
     if len(fitting) != 1:
-        known = ", ".join(str(one["name"]) for one in found) or "none"
-        raise ConfigError(f"name the wallet with --wallet; wallets here: {known}")
-    facts = fitting[0]
-    if facts["stage"] != "complete":
+        names = ", ".join(one.name for one in known) or "none"
+        raise ConfigError(f"name the wallet with --wallet; wallets here: {names}")
+    [found] = fitting
+    if found.stage != Stage.COMPLETE:
         raise StateError(
-            f"wallet {facts['name']} is not finished: no address before every owner has confirmed a copy"
+            f"wallet {found.name} is not finished: no address before every owner has confirmed a copy"
         )
-    file = cast("str", ask_node(place, {"do": "backup", "wallet": facts["name"]})["file"])
-    return facts, read_backup(file.encode())[1].public
+    file = ask(place, {"do": "backup", "wallet": found.name}, BackupFile).file
+    return found, *read_backup(file.encode())
 
 
 def shown_wallet(place: DataDir, name: str) -> tuple[Wallet, Roster]:
     """A finished wallet that is known here, and the roster; StateError before it is finished."""
     if read_config(place).role == "client":
         with opened(place, "client") as party:
-            return _finished(wallet_of(book_of(party), name).wallet), party.need_roster()
-    facts, _ = _running_wallet(place, name)
-    file = cast("str", ask_node(place, {"do": "backup", "wallet": facts["name"]})["file"])
-    backup, wallet = read_backup(file.encode())
+            return finished(wallet_of(book_of(party), name).wallet), party.need_roster()
+    _, backup, wallet = running_wallet(place, name)
     return wallet, backup.read_roster()
 
 
@@ -146,12 +82,170 @@ def known_thresholds(place: DataDir) -> dict[bytes, int]:
     if read_config(place).role == "client":
         with opened(place, "client") as party:
             return book_of(party).thresholds
-    found = cast("list[dict[str, object]]", ask_node(place, {"do": "wallets"})["wallets"])
-    return {bytes.fromhex(str(one["wallet_id"])): cast("int", one["t"]) for one in found}
+    return {bytes.fromhex(one.wallet_id): one.t for one in wallets_of(place)}
 
 
-def _address(public: PublicWallet, index: int, next_receive: int) -> str:
-    end = public.gap_end(RECEIVE, next_receive=next_receive)
-    if index >= end:
-        raise UsageError(f"index {index} is too far ahead: nodes look for the wallet's coins below {end}")
-    return public.address(WalletPath(RECEIVE, index))
+_FORMATS = ("words", "core", "descriptor", "bip388")
+
+
+@click.group()
+def wallet() -> None:
+    """Make wallets of every kind, list and show them, and verify a descriptor against one."""
+
+
+@wallet.command()
+@common
+@passphrase_options
+@click.option("--name", required=True, help="What the wallet is called.")
+@click.option(
+    "--scheme",
+    type=click.Choice([FROST_SCHEME, MUSIG2_SCHEME]),
+    default=FROST_SCHEME,
+    show_default=True,
+    help="frost: any t of n, nobody sees who; musig2: all of them, or a tree of quorums when --threshold is less.",
+)
+@click.option("--threshold", type=int, default=0, help="How many must sign (default: all).")
+@click.option("--members", default="", help="Names of the nodes, with commas (default: all of the roster).")
+@click.option("--favourite", default="", help="musig2: which quorum signs by the cheap key path.")
+@click.option(
+    "--cosigner",
+    multiple=True,
+    metavar="NAME=KEY",
+    help="musig2: one who signs too and is no node, with its xpub.",
+)
+@click.option(
+    "--heir", multiple=True, metavar="NAME=KEY", help="One who is no node and stands only in leaves."
+)
+@click.option(
+    "--leaf", multiple=True, metavar="NAME=SCRIPT", help="A recovery leaf, as miniscript with names."
+)
+@click.option("--index", type=int, help="The nodes' keys to use (default: the lowest not used here yet).")
+@click.option(
+    "--timeout", default="1h", show_default=True, help="How long to wait; the same command goes on later."
+)
+@click.option("--expires", default="24h", show_default=True, help="How long the owners have to agree.")
+def create(
+    call: Call,
+    *,
+    name: str,
+    scheme: str,
+    threshold: int,
+    members: str,
+    favourite: str,
+    cosigner: tuple[str, ...],
+    heir: tuple[str, ...],
+    leaf: tuple[str, ...],
+    index: int | None,
+    timeout: str,
+    expires: str,
+) -> None:
+    """Propose a wallet; each owner compares its words and says yes (assent approve).
+
+    A leaf is miniscript with names for keys, for example
+    --leaf 'inheritance=and_v(v:pk(heir),older(52560))'.
+    """
+    from cluster.cli.keygen import propose_wallet
+
+    if not NAME.fullmatch(name):
+        raise UsageError("--name: a-z, 0-9 and -, starts with a letter or digit, at most 31")
+    template = Template(scheme, threshold, favourite, cosigner, heir, leaf)
+    timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
+    propose_wallet(call, name, members, template, index, timeout_s, life_s)
+
+
+wallet.add_command(wallets, "list")
+
+
+@wallet.command()
+@common
+@passphrase_options
+@click.argument("name", default="")
+@click.option("--yes", "sure", is_flag=True, help="The wallets' words were compared already (for scripts).")
+def take(call: Call, *, name: str, sure: bool) -> None:
+    """Take from the coordinators the wallets of the cluster that are not here yet, or the one called NAME (client)."""
+    from cluster.cli.taking import take_wallets
+
+    take_wallets(call, name, sure=sure)
+
+
+@wallet.command()
+@common
+@click.argument("name", default="")
+@click.option(
+    "--format",
+    "form",
+    type=click.Choice(_FORMATS),
+    default="words",
+    show_default=True,
+    help="words; core: one descriptor for each branch; descriptor: both in one; bip388: a wallet policy.",
+)
+def show(call: Call, *, name: str, form: str) -> None:
+    """Show a finished wallet: who signs, by which ways, and its descriptor for other software."""
+    place = call.place()
+    found, roster = shown_wallet(place, name)
+    public, charter, thresholds = found.public, found.charter, known_thresholds(place)
+    policy = _policy(public, charter.name, form)
+    text = {
+        "core": "\n".join(public.descriptor(branch=branch) for branch in (0, 1)),
+        "descriptor": public.descriptor(),
+        "bip388": "" if policy is None else "\n".join((policy.template, *policy.keys)),
+        "words": "\n".join(
+            (
+                f"wallet {charter.name}: {charter.t} of {len(charter.cosigners)}, {charter.scheme}, {charter.network}",
+                *charter_lines(charter, roster, thresholds),
+                *(f"address {i}: {public.address(WalletPath(RECEIVE, i))}" for i in range(3)),
+                public.descriptor(),
+            )
+        ),
+    }[form]
+    call.output.give(
+        {
+            "wallet": charter.name,
+            "wallet_id": charter.wallet_id.hex(),
+            "scheme": charter.scheme,
+            "threshold": charter.t,
+            "participants": list(participant_names(charter, roster)),
+            "cosigners": list(charter.cosigners),
+            "favourite": list(charter.favourite),
+            "leaves": [
+                {"name": leaf.name, "miniscript": leaf.miniscript(public.network)} for leaf in public.leaves
+            ],
+            "warnings": leaf_warnings(charter, thresholds),
+            "descriptor": public.descriptor(),
+            "descriptors": [public.descriptor(branch=branch) for branch in (0, 1)],
+            "bip388": None if policy is None else asdict(policy),
+            "addresses": [public.address(WalletPath(RECEIVE, i)) for i in range(3)],
+        },
+        text,
+    )
+
+
+def _policy(public: PublicWallet, name: str, form: str) -> WalletPolicy | None:
+    """The wallet's policy (BIP 388); None where it has none and none is asked for."""
+    try:
+        return wallet_policy(public, name)
+    except ValueError as error:
+        if form == "bip388":
+            raise UsageError(f"--format bip388: {error}") from None
+        return None
+
+
+@wallet.command()
+@common
+@click.argument("file", type=click.Path(path_type=Path))
+@click.option("--wallet", "name", default="", help="The wallet (only needed if there are several).")
+def verify(call: Call, *, file: Path, name: str) -> None:
+    """Check that the descriptor in FILE (from Bitcoin Core, Sparrow, a backup) gives this wallet's addresses."""
+    found, _ = shown_wallet(call.place(), name)
+    try:
+        text = read_brought(file, max_bytes=MAX_FILE_BYTES).decode()
+        difference = same_wallet(found.public, text)
+    except UnicodeDecodeError:
+        raise UsageError(f"{file}: this is not a descriptor") from None
+    except StateError as error:
+        raise UsageError(str(error)) from None
+    except ValueError as error:
+        raise UsageError(f"{file}: {error}") from None
+    if difference is not None:
+        raise Refused(f"{file}: not wallet {found.charter.name}: {difference}")
+    call.output.give({"wallet": found.charter.name, "same": True}, f"{file}: wallet {found.charter.name}")

@@ -34,6 +34,9 @@ __all__ = ["FILE_NAME", "DirectoryStore"]
 
 FILE_NAME = "state-store.sqlite3"
 
+_CAREFUL = ("trusted_schema = OFF", "cell_size_check = ON", "synchronous = EXTRA", "fullfsync = ON")
+"""EXTRA: its journal is not in WAL mode, so the folder is synced too when that is removed."""
+
 APPLICATION_ID = 0x41535353
 """Marks the file as ours in its SQLite header (`ASSS`)."""
 
@@ -163,7 +166,7 @@ class DirectoryStore:
 
     def _prepare(self) -> None:
         try:
-            for statement in ("trusted_schema = OFF", "cell_size_check = ON", "synchronous = FULL"):
+            for statement in _CAREFUL:
                 self._connection.execute(f"PRAGMA {statement}")
             with self._transaction():
                 if not self._connection.execute("SELECT 1 FROM sqlite_master").fetchone():
@@ -179,7 +182,7 @@ class DirectoryStore:
             raise
 
     def _heed_files(self) -> None:
-        """Look before SQLite does: it does what its files say, and whoever has the directory writes them.
+        """Look before SQLite does: it does what its files say, and anyone who has the directory writes them.
 
         A write-ahead log is mapped into memory, and ends the process once somebody cuts it short. A journal that is
         one of several databases' names one file more, which SQLite removes, wherever it is.
@@ -217,7 +220,7 @@ class DirectoryStore:
         return found
 
     def _version(self, found: object) -> int:
-        """A version, if it is one: whoever has the file may put anything in its place."""
+        """A version, if it is one: anyone who has the file may put anything in its place."""
         if not isinstance(found, int) or not 0 <= found <= MAX_VERSION:
             raise StoreDamaged(f"{self.path}: a version is none")
         return found

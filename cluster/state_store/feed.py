@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 
-from cluster.records import Head, Record
+from cluster.records.chain import Head, Record
 from cluster.state_store.batches import record_size
 
 __all__ = ["Chain", "Feed"]
@@ -20,7 +20,7 @@ PIECE_BYTES = 256 * 1024
 
 
 class Chain(Protocol):
-    """The chain of records on the disk (`cluster.storage.Store`)."""
+    """The chain of records on the disk (`cluster.storage.store`)."""
 
     @property
     def head(self) -> Head:
@@ -80,7 +80,7 @@ class Feed:
             return tuple(taken)
 
     def finish(self) -> None:
-        """Nothing more comes: whoever waits goes on with what there is."""
+        """Nothing more comes: a caller that waits goes on with what there is."""
         with self._changed:
             self._finished = True
             self._changed.notify()

@@ -7,67 +7,26 @@ from __future__ import annotations
 
 import http.client
 import io
-import ipaddress
 import socket
 import ssl
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from cluster.errors import ConfigError
+from cluster.state_store.config import Address
 from cluster.state_store.protocol import StoreUnavailable
 
-__all__ = ["Address", "HttpLine", "address_of"]
+__all__ = ["HttpLine"]
 
 HEADER_BYTES = 32 * 1024
 """What a reply's header may add to its body."""
 
 PIECE_BYTES = 64 * 1024
 
-
-@dataclass(frozen=True, slots=True)
-class Address:
-    """Where a server is: only a machine's own loopback may be spoken to without TLS."""
-
-    secure: bool
-    host: str
-    port: int
-    path: str
-
-    @property
-    def url(self) -> str:
-        """As the owner wrote it, in one form."""
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{'https' if self.secure else 'http'}://{host}:{self.port}{self.path}"
-
-
-def address_of(url: str) -> Address:
-    """The address in a URL; ValueError says what is wrong with it."""
-    try:
-        parts = urlsplit(url)
-        port = parts.port
-    except ValueError:
-        raise ValueError("is no URL") from None
-    if parts.scheme not in {"https", "http"} or not parts.hostname:
-        raise ValueError("write https://store.example/vss")
-    if parts.username or parts.password or parts.query or parts.fragment:
-        raise ValueError("must have no user, password, query or fragment")
-    if not url.isascii() or not url.isprintable() or " " in url:
-        raise ValueError("has characters that no URL has")
-    secure = parts.scheme == "https"
-    if not secure and not _is_loopback(parts.hostname):
-        raise ValueError("is not this machine: write https://, so that nobody between can pretend to be it")
-    return Address(secure, parts.hostname, port or (443 if secure else 80), parts.path.rstrip("/") or "/vss")
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+SLOWEST_BYTES_S = 32 * 1024
+"""A request has so much more time the larger it is: a home's line takes minutes for what a store may hold."""
 
 
 class HttpLine:
@@ -89,7 +48,7 @@ class HttpLine:
     def post(self, path: str, body: bytes, headers: Mapping[str, str], max_reply: int) -> tuple[int, bytes]:
         """The status and body of the reply; StoreUnavailable when there is none in time, or it is too large."""
         again = self._line is not None
-        deadline = time.monotonic() + self._timeout_s
+        deadline = time.monotonic() + self._timeout_s + len(body) / SLOWEST_BYTES_S
         try:
             try:
                 return self._post(path, body, headers, max_reply, deadline)

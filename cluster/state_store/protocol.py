@@ -62,6 +62,9 @@ MAX_VERSION = 2**62
 MAX_LISTED = 200_000
 """A longer listing is not believed."""
 
+MAX_EMPTY_PAGES = 100
+"""So many pages of a listing may bring nothing new: a server leaves out its own keys after it cut the page."""
+
 
 class StoreUnavailable(PeerError):
     """The state store cannot be reached now, or what it answers is no answer; nothing is known about the write."""
@@ -158,13 +161,14 @@ def check_put(transaction_items: Sequence[KeyValue], delete_items: Sequence[KeyV
 def list_all(store: StateStore, key_prefix: str = "") -> tuple[KeyVersion, ...]:
     """All pages of a listing; StoreUnavailable when it does not end."""
     found: dict[str, KeyVersion] = {}
-    token = ""
+    token, empty = "", 0
     while True:
         page = store.list_key_versions(key_prefix, MAX_PAGE, token)
         before = len(found)
         found.update((item.key, item) for item in page.key_versions)
         if not page.next_page_token:
             return tuple(found.values())
-        if len(found) == before or len(found) > MAX_LISTED:
+        empty += len(found) == before
+        if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(found) > MAX_LISTED:
             raise StoreUnavailable(f"{store.where}: its listing of keys does not end")
         token = page.next_page_token

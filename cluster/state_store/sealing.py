@@ -16,8 +16,8 @@ import hmac
 from dataclasses import dataclass, field
 
 from cluster.errors import StateError
-from cluster.keys import Keys
-from cluster.sealed import seal_with_key, unseal_with_key
+from cluster.keys.sealed import seal_with_key, unseal_with_key
+from cluster.keys.seed import Keys
 from cluster.state_store.findings import Code, StoreFault
 from cluster.state_store.protocol import KeyValue
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 from cluster.state_store import vss_messages as messages
@@ -35,6 +36,8 @@ SIGNING_CONSTANT = b"VSS Signature Authorizer Signing Salt Constant.............
 """What a login signature begins with, so that it can be taken for nothing else."""
 
 T = TypeVar("T")
+
+TOO_LARGE = 413
 
 MAX_OBJECT_REPLY = MAX_VALUE_BYTES + 8 * 1024
 MAX_PAGE_REPLY = 256 * 1024
@@ -98,7 +101,10 @@ class VssStore:
         """One page of keys, the newest first."""
         request = messages.list_request(self._store_id, key_prefix, page_size, page_token)
         reply = self._call("listKeyVersions", request, MAX_PAGE_REPLY)
-        return self._read(lambda: messages.read_page(reply))
+        page = self._read(lambda: messages.read_page(reply))
+        # The server's database takes "%" and "_" in a prefix for any characters.
+        found = tuple(item for item in page.key_versions if item.key.startswith(key_prefix))
+        return replace(page, key_versions=found)
 
     def close(self) -> None:
         """Hang up."""
@@ -117,6 +123,11 @@ class VssStore:
         except messages.BadReply:
             code, said = 0, ""
         more = f" ({said[:120]})" if said else ""
+        if status == TOO_LARGE:
+            return StoreUnavailable(
+                f"{self.where}: it takes no request of this size (413); let it and any web server before it "
+                "take 16 MiB (nginx: client_max_body_size 16m)"
+            )
         match code:
             case messages.NO_SUCH_KEY:
                 return NoSuchKey(f"{self.where}: there is no such object{more}")

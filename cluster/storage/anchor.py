@@ -4,7 +4,7 @@ Rewritten whole after each commit and before a letter leaves, under a MAC whose 
 
     "assent/anchor/1" (15) | lineage (4) | height (8) | head (32) | HMAC-SHA256 of all before it (32)
 
-with big-endian numbers. It is nobody's secret. Whoever puts back an old database must find this file too.
+with big-endian numbers. It is nobody's secret. Anyone who puts back an old database must find this file too.
 """
 
 from __future__ import annotations
@@ -16,8 +16,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError, StorageFault
-from cluster.heads import Anchored
-from cluster.records import GENESIS, Head
+from cluster.records.chain import GENESIS, Anchored, Head
 from cluster.storage.files import read_file, write_public
 
 __all__ = ["Anchor", "check_anchor_place"]

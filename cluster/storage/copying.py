@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.storage.files import fsync_directory, move
+from cluster.storage.files import fsync_directory, move, sync
 
 __all__ = ["keep_copy", "remove_with_logs"]
 
@@ -26,7 +26,7 @@ def keep_copy(path: Path, connection: sqlite3.Connection, version: int) -> None:
         with closing(sqlite3.connect(beside)) as target:
             connection.backup(target)
         descriptor = os.open(beside, os.O_RDONLY)
-        os.fsync(descriptor)
+        sync(descriptor)
         os.close(descriptor)
         move(beside, kept, replace=False)
         fsync_directory(path.parent)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import time
 from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
@@ -12,6 +13,9 @@ from cluster.errors import StateError
 from cluster.storage.files import check_private_directory, environment_path, fsync_directory
 
 __all__ = ["DataDir", "DataDirLock"]
+
+_KNOCK_S = 0.05
+"""How often a lock that somebody else has is asked for."""
 
 
 class DataDirLock:
@@ -66,6 +70,10 @@ class DataDir:
         base = environment_path("HOME", home) if home else Path.home()
         return cls(base / ".local" / "share" / "assent", network)
 
+    def beside(self, role: str) -> DataDir:
+        """Where the coordinator or client of the same device lives, if it has one: below the node's directory."""
+        return DataDir(self.root / role, self.network)
+
     @property
     def seed_file(self) -> Path:
         """The sealed seed."""
@@ -90,6 +98,15 @@ class DataDir:
     def policy_file(self) -> Path:
         """The owner's proposed policy; the one in force is a record."""
         return self.path / "policy.yaml"
+
+    @property
+    def headers_file(self) -> Path:
+        """The chain of Bitcoin's headers; it can always be had again."""
+        return self.path / "headers.sqlite3"
+
+    def coins_file(self, wallet_id: bytes) -> Path:
+        """What a wallet holds, its labels, and the payments that were begun."""
+        return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
 
     @property
     def backup_dir(self) -> Path:
@@ -128,17 +145,30 @@ class DataDir:
             )
         check_private_directory(self.path)
 
-    def lock(self) -> DataDirLock:
-        """Keep every other process out until this one ends; StateError if one is in already."""
+    def knocked_at(self) -> int:
+        """A number that changes whenever a process has to wait for the lock."""
+        return self.lock_file.stat().st_mtime_ns
+
+    def lock(self, patience_s: float = 0) -> DataDirLock:
+        """Keep every other process out until this one ends; StateError if one is in and stays for so long."""
         try:
             descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
             raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            os.close(descriptor)
-            raise StateError(
-                f"{self.path}: another Assent process works here; stop it, or use `assent status` to talk to it"
-            ) from None
-        return DataDirLock(descriptor)
+        until = time.monotonic() + patience_s
+        while True:
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError:
+                if time.monotonic() < until:
+                    os.utime(descriptor)
+                    time.sleep(_KNOCK_S)
+                    continue
+                os.close(descriptor)
+                helps = (
+                    "wait until it has ended"
+                    if patience_s
+                    else "stop it, or use `assent status` to talk to it"
+                )
+                raise StateError(f"{self.path}: another Assent process works here; {helps}") from None
+            return DataDirLock(descriptor)

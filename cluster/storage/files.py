@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import stat
 from pathlib import Path
@@ -10,6 +11,7 @@ from cluster.errors import ConfigError, StateError
 
 __all__ = [
     "MAX_FILE_BYTES",
+    "create_private",
     "read_private",
     "write_private",
     "read_file",
@@ -46,6 +48,14 @@ def write_private(path: Path, data: bytes, *, replace: bool = True) -> None:
     _write(path, data, 0o600, replace=replace)
 
 
+def create_private(path: Path) -> None:
+    """Make an empty file that only its owner can read, unless it is there; StateError when that cannot be."""
+    try:
+        os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
+    except OSError as error:
+        raise StateError(f"{path}: {_reason(error)}") from None
+
+
 def write_public(path: Path, data: bytes, *, replace: bool = True) -> None:
     """Write a file that anyone may read (a roster, a signed PSBT), whole or not at all; errors as `write_private`."""
     _write(path, data, 0o644, replace=replace)
@@ -71,7 +81,7 @@ def fsync_directory(path: Path) -> None:
     """Make names created in a directory survive a loss of power."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)
 
@@ -122,7 +132,7 @@ def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
                 os.fchmod(descriptor, mode)
                 file.write(data)
                 file.flush()
-                os.fsync(descriptor)
+                sync(descriptor)
             move(beside, path, replace=replace)
         finally:
             beside.unlink(missing_ok=True)
@@ -130,6 +140,15 @@ def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
         raise StateError(f"{path}: this exists already, and is not overwritten") from None
     except OSError as error:
         raise StateError(f"{path}: {_reason(error)}") from None
+
+
+def sync(descriptor: int) -> None:
+    """Have it on the disk itself: on macOS `fsync` alone leaves it in the disk's own memory."""
+    whole = getattr(fcntl, "F_FULLFSYNC", None)
+    if whole is None:
+        os.fsync(descriptor)
+    else:
+        fcntl.fcntl(descriptor, whole)
 
 
 def move(source: Path, target: Path, *, replace: bool) -> None:

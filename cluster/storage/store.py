@@ -10,14 +10,15 @@ from __future__ import annotations
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager
 from pathlib import Path
 from types import TracebackType
 
 from cluster.errors import StateError, StorageFault
-from cluster.records import GENESIS, Head, Record, record_hash
+from cluster.records.chain import Head, Record, record_hash
 from cluster.storage.copying import keep_copy, remove_with_logs
 from cluster.storage.files import check_private_file, move
+from cluster.storage.verifying import Rest, Row, Snapshot, hash_at, is_itself, row_at, stream, verified
 from cluster.storage.witness import Witness
 
 __all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
@@ -58,8 +59,6 @@ WHEN NEW.height IS NOT (SELECT coalesce(max(height) + 1, 0) FROM record)
 BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
 )
 
-_Row = tuple[int, bytes, str, bytes, bytes, bytes]
-
 
 class Store:
     """An open chain of records.
@@ -68,10 +67,20 @@ class Store:
     unknown, every later call raises StorageFault, and the process must end and read again.
     """
 
-    __slots__ = ("_connection", "_fault", "_head", "_witness", "path")
+    __slots__ = ("_connection", "_fault", "_head", "_witness", "path", "rest", "snapshot")
 
-    def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, witness: Witness) -> None:
-        """Use `create` or `open`."""
+    def __init__(
+        self,
+        path: Path,
+        connection: sqlite3.Connection,
+        head: Head,
+        witness: Witness,
+        snapshot: Snapshot,
+        rest: Rest,
+    ) -> None:
+        """Use `create` or `open`. `rest` verifies what the opening left to idle time."""
+        self.snapshot = snapshot
+        self.rest = rest
         self._witness = witness
         self.path = path
         self._connection = connection
@@ -106,7 +115,7 @@ class Store:
 
     @classmethod
     def open(cls, path: Path, *, migrations: Mapping[int, Migration] = MIGRATIONS) -> Store:
-        """Open a chain and verify all of it.
+        """Open a chain and verify what a start reads of it: all, or what stands since the newest snapshot.
 
         Raises:
             StateError: it is missing (an absent chain is never an empty one), open to others, in use, damaged,
@@ -134,7 +143,8 @@ class Store:
             connection.close()
             raise
         try:
-            head = _verified(path, connection, witness.read() if found == SCHEMA_VERSION else Head())
+            seen = witness.read() if found == SCHEMA_VERSION else Head()
+            head, snapshot, rest = verified(path, connection, seen)
             witness.write(head)
         except BaseException as error:
             witness.close()
@@ -142,7 +152,7 @@ class Store:
             if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
                 raise _unreadable(path, error) from None
             raise
-        return cls(path, connection, head, witness)
+        return cls(path, connection, head, witness, snapshot, rest)
 
     @property
     def head(self) -> Head:
@@ -177,31 +187,61 @@ class Store:
                     f"{self.path}: writing failed ({error}); start again, it is read anew"
                 ) from None
             raise
-        self._head = head
+        first, self._head = self._head.height, head
+        for height, record in enumerate(records, first):
+            if record.kind == "snapshot":
+                self.snapshot = Snapshot.of(height, record)
         return head
 
     def read(self, first: int = 0) -> Iterator[Record]:
         """All records in order from the one at height `first`, in bounded pieces; StorageFault if the disk fails."""
+        return (record for record, _ in self.placed(first))
+
+    def placed(self, first: int = 0, end: int | None = None) -> Iterator[tuple[Record, Head]]:
+        """Records in order from one height up to another, each with where the chain stood with it."""
         self._live()
-        try:
-            for _, wallet_id, kind, body, _, _ in _stream(self._connection, first):
-                yield Record(kind, wallet_id, body)
-        except (sqlite3.Error, UnicodeError) as error:
-            self._poison(error)
-            raise StorageFault(f"{self.path}: reading failed ({error}); start again") from None
+        with self._reading():
+            for height, wallet_id, kind, body, _, stated in stream(self._connection, first, end):
+                yield Record(kind, wallet_id, body), Head(height + 1, stated)
+
+    def at(self, height: int) -> tuple[Record, Head]:
+        """The record at this height, and where the chain stood with it; LookupError when there is none."""
+        self._live()
+        with self._reading():
+            found = row_at(self._connection, height)
+            if not is_itself(found):
+                raise sqlite3.DatabaseError(f"record {height} was altered")
+        return Record(found[2], found[1], found[3]), Head(height + 1, found[5])
+
+    def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
+        """The records of one kind about a wallet, the newest first."""
+        self._live()
+        query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"
+        with self._reading():
+            for (height,) in self._connection.execute(query, (kind, wallet_id)):
+                yield self.at(height)[0]
 
     def hash_at(self, height: int) -> bytes:
         """The hash that the chain had when it held so many records; ValueError when it never did."""
         self._live()
         if not 0 <= height <= self.height:
             raise ValueError(f"this chain never held {height} records")
-        query = "SELECT hash FROM record WHERE height = ?"
+        with self._reading():
+            return hash_at(self._connection, height)
+
+    def standing(self) -> Iterator[tuple[Record, Head]]:
+        """In order: what the newest snapshot says that a start reads, the snapshot itself, and all that follow."""
+        yield from (self.at(height) for height in self.snapshot.standing)
+        yield from self.placed(self.snapshot.height)
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        """After a failed read nothing is certain: the process must end and read again."""
         try:
-            found = self._connection.execute(query, (height - 1,)).fetchone()
-        except sqlite3.Error as error:
+            yield
+        except (sqlite3.Error, UnicodeError) as error:
             self._poison(error)
             raise StorageFault(f"{self.path}: reading failed ({error}); start again") from None
-        return bytes(found[0]) if found else GENESIS
 
     def close(self) -> None:
         """Let go of the database; harmless twice."""
@@ -225,9 +265,9 @@ class Store:
     def _poison(self, error: BaseException) -> None:
         self._fault = f"an earlier write or read failed ({error})"
 
-    def _rows(self, records: Sequence[Record]) -> tuple[Head, list[_Row]]:
+    def _rows(self, records: Sequence[Record]) -> tuple[Head, list[Row]]:
         head = self._head
-        rows: list[_Row] = []
+        rows: list[Row] = []
         for record in records:
             if len(record.wallet_id) != 32 or len(record.body) > MAX_BODY_BYTES:
                 raise ValueError("a record has a wallet id of 32 bytes and a body of at most 4 MiB")
@@ -324,56 +364,10 @@ def layout_is_ours(connection: sqlite3.Connection) -> bool:
 def table_is_ours(connection: sqlite3.Connection) -> bool:
     """Whether records stand in the table of this schema and in no view, whatever else was altered.
 
-    Only then may rows be read: else whoever wrote the file has a query of theirs run, that may never end.
+    Only then may rows be read: else the file's writer has a query of theirs run, that may never end.
     """
     query = "SELECT sql FROM sqlite_master WHERE type <> 'trigger' LIMIT 64"
     return [row[0] for row in connection.execute(query)] == [_LAYOUT[0]]
-
-
-def _verified(path: Path, connection: sqlite3.Connection, seen: Head) -> Head:
-    """Walk the whole chain, which must pass through the head that was `seen` before."""
-    report = connection.execute("PRAGMA quick_check(1)").fetchone()[0]
-    if report != "ok":
-        raise StateError(
-            f"{path}: the database is damaged; restore a copy or start anew with `assent recover`"
-        )
-    head = Head()
-    passed = seen == head
-    for height, wallet_id, kind, body, prev, stated in _stream(connection):
-        expected = _next_hash(head, wallet_id, kind, body)
-        if (height, prev, stated) != (head.height, head.hash, expected):
-            raise StateError(
-                f"{path}: record {head.height} does not follow the one before it; the chain was altered"
-            )
-        head = Head(height + 1, stated)
-        passed = passed or head == seen
-    if not passed:
-        raise StateError(
-            f"{path}: {seen.height} records were here before, and this is another or older copy with {head.height}; "
-            "bring the newest back with its -wal file, or start anew with `assent recover`"
-        )
-    return head
-
-
-def _next_hash(head: Head, wallet_id: object, kind: object, body: object) -> bytes:
-    if not (isinstance(wallet_id, bytes) and isinstance(kind, str) and isinstance(body, bytes)):
-        return b""
-    return record_hash(head.hash, head.height, Record(kind, wallet_id, body))
-
-
-def _stream(connection: sqlite3.Connection, first: int = 0) -> Iterator[_Row]:
-    cursor = connection.cursor()
-    try:
-        query = (
-            "SELECT height, wallet_id, kind, body, prev, hash FROM record WHERE height >= ? ORDER BY height"
-        )
-        cursor.execute(query, (first,))
-        while rows := cursor.fetchmany(64):
-            yield from rows
-    finally:
-        # A reading that an error cut short may be cleared away after the connection, and must not complain then.
-        with suppress(sqlite3.ProgrammingError):
-            cursor.close()
 
 
 def _unreadable(path: Path, error: Exception) -> StateError:

@@ -10,8 +10,8 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
+from cluster.letters.transcripts import LENGTH_BYTES, MAX_FRAME_BYTES, TRANSCRIPT_HEAD, Frame, frame_bytes
 from cluster.storage.files import check_private_file
-from cluster.transcripts import LENGTH_BYTES, MAX_FRAME_BYTES, TRANSCRIPT_HEAD, Frame, frame_bytes
 
 __all__ = ["MAX_TRANSCRIPT_BYTES", "TranscriptFile"]
 
@@ -37,6 +37,8 @@ class TranscriptFile:
         try:
             check_private_file(path)
             self._size = self._begin()
+        except OSError as error:
+            self._size, self.ended = 0, _refused(error)
         except BaseException:
             self.close()
             raise
@@ -95,9 +97,13 @@ class TranscriptFile:
         try:
             written = os.pwrite(self._descriptor, data, self._size)
         except OSError as error:
-            self.ended = f"the disk refused ({(error.strerror or '').lower()})"
+            self.ended = _refused(error)
             return
         if written != len(data):
             self.ended = "the disk is full"
             return
         self._size += written
+
+
+def _refused(error: OSError) -> str:
+    return f"the disk refused ({(error.strerror or '').lower()})"

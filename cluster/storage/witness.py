@@ -1,7 +1,7 @@
 """A note beside the database of how far its chain has come, so that an older copy of it is noticed.
 
 Written after each commit and not synced: it may lag behind after a loss of power, but never runs ahead. It finds
-a restored older database, a `-wal` file that was deleted or damaged; not somebody who puts both files back.
+a restored older database, a `-wal` file that was deleted or damaged; not both files put back together.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.records import Head
+from cluster.records.chain import Head
 from cluster.storage.files import check_private_file
 from curve import tagged_hash
 

@@ -13,9 +13,17 @@ from cluster.transport.frames import (
     Oversize,
     check_size,
 )
-from cluster.transport.links import Arrived, CoordinatorLinks, Links, NodeLinks
+from cluster.transport.links import Arrived, BothLinks, CoordinatorLinks, Links, NodeLinks, Pollable
 from cluster.transport.listener import CoordinatorEndpoint, Counters
-from cluster.transport.profile import DEALER_OPTIONS, ROUTER_OPTIONS, ZAP_DOMAIN, check_endpoint, check_libzmq
+from cluster.transport.profile import (
+    DEALER_OPTIONS,
+    ROUTER_OPTIONS,
+    ZAP_DOMAIN,
+    check_endpoint,
+    check_libzmq,
+    is_onion,
+    listening_at,
+)
 from cluster.transport.zap import AllowSet
 
 __all__ = [
@@ -24,6 +32,8 @@ __all__ = [
     "Links",
     "NodeLinks",
     "CoordinatorLinks",
+    "BothLinks",
+    "Pollable",
     "Arrived",
     "Frame",
     "Counters",
@@ -39,4 +49,6 @@ __all__ = [
     "ZAP_DOMAIN",
     "check_endpoint",
     "check_libzmq",
+    "is_onion",
+    "listening_at",
 ]

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import secrets
+import sys
 import time
 from collections.abc import Callable
 from enum import Enum
 
 import zmq
 from nacl.bindings import crypto_scalarmult_base
-from zmq.utils.monitor import parse_monitor_message
 
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.frames import Frame, check_size, fits
-from cluster.transport.profile import DEALER_OPTIONS, check_endpoint, check_libzmq, prepare
+from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, prepare_dialling
 
 __all__ = ["LinkState", "NodeEndpoint"]
 
@@ -25,6 +25,9 @@ REFUSED_BACKOFF_S = (1.0, 30.0)
 
 STUCK_AFTER_S = 15.0
 """libzmq gives up a connection for good after some errors, and says nothing; then the socket is rebuilt."""
+
+ONION_STUCK_AFTER_S = 90.0
+"""The same by a proxy, which may need a minute to find an onion service for the first time."""
 
 _EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
@@ -57,6 +60,7 @@ class NodeEndpoint:
         server_key: bytes,
         secret_key: bytes,
         *,
+        socks: str = "",
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -66,6 +70,7 @@ class NodeEndpoint:
             endpoint: `tcp://host:port` of the coordinator.
             server_key: the coordinator's transport key, 32 bytes.
             secret_key: our own secret transport key, 32 bytes.
+            socks: `host:port` of the SOCKS5 proxy that reaches onion services; "" for Tor's own.
             allowance: how much the coordinator may send us.
             clock: seconds on a monotonic clock.
 
@@ -77,6 +82,8 @@ class NodeEndpoint:
         if len(server_key) != 32 or len(secret_key) != 32:
             raise ValueError("transport keys are 32 bytes")
         self._endpoint = check_endpoint(endpoint)
+        self._socks = socks
+        self._stuck_after_s = ONION_STUCK_AFTER_S if is_onion(endpoint) else STUCK_AFTER_S
         self._server_key = server_key
         self._secret_key = secret_key
         self._public_key = crypto_scalarmult_base(secret_key)
@@ -144,13 +151,13 @@ class NodeEndpoint:
 
     def _open(self) -> None:
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.DEALER)
-        prepare(self._socket, DEALER_OPTIONS, self._endpoint)
+        prepare_dialling(self._socket, self._endpoint, self._socks)
         self._socket.setsockopt(zmq.CURVE_SERVERKEY, self._server_key)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, self._secret_key)
         self._socket.setsockopt(zmq.CURVE_PUBLICKEY, self._public_key)
         self._monitor: zmq.Socket[bytes] = self._socket.get_monitor_socket(_EVENTS)
         self._state = LinkState.CONNECTING
-        self._rebuild_at = self._clock() + STUCK_AFTER_S
+        self._rebuild_at = self._clock() + self._stuck_after_s
         self._socket.connect(self._endpoint)
 
     def _admit(self, parts: list[bytes]) -> bool:
@@ -173,7 +180,8 @@ class NodeEndpoint:
                 message = self._monitor.recv_multipart(zmq.DONTWAIT)
             except zmq.Again:
                 break
-            self._take(int(parse_monitor_message(message)["event"]))
+            # zmq_socket_monitor: 16 bits of event, as this machine writes numbers. pyzmq's reader would bring asyncio.
+            self._take(int.from_bytes(message[0][:2], sys.byteorder))
         if self._state is not LinkState.CONNECTED and self._clock() >= self._rebuild_at:
             self._shut()
             self._open()
@@ -192,7 +200,7 @@ class NodeEndpoint:
             self._refusals = 0
         elif event in _DOWN:
             self._state = LinkState.CONNECTING
-        self._rebuild_at = self._clock() + STUCK_AFTER_S
+        self._rebuild_at = self._clock() + self._stuck_after_s
 
     def _backoff(self) -> float:
         first, most = REFUSED_BACKOFF_S

@@ -18,7 +18,7 @@ from ipaddress import IPv6Address
 
 import zmq
 
-__all__ = ["MOST_UNKNOWN", "Doorkeeper", "Waiting", "hang_up"]
+__all__ = ["MOST_UNKNOWN", "Doorkeeper", "Waiting", "hang_up", "network_of"]
 
 MOST_UNKNOWN = 256
 """So many connections may stand open from which no known peer has yet been heard."""
@@ -109,7 +109,7 @@ class Doorkeeper:
                     continue
 
     def _take(self, event: int, descriptor: int) -> None:
-        address = _address(descriptor) if event == zmq.EVENT_ACCEPTED else None
+        address = network_of(descriptor) if event == zmq.EVENT_ACCEPTED else None
         with self._lock:
             if address is None:
                 self._waiting.discard(descriptor)
@@ -127,7 +127,7 @@ def hang_up(descriptor: int) -> None:
         connection.shutdown(socket.SHUT_RDWR)
 
 
-def _address(descriptor: int) -> str | None:
+def network_of(descriptor: int) -> str | None:
     """Whom a connection comes from, a whole network of IPv6 as one; None when it has gone already."""
     try:
         with _borrowed(descriptor) as connection:

@@ -11,7 +11,10 @@ import zmq
 from cluster.transport.dialer import NodeEndpoint
 from cluster.transport.listener import CoordinatorEndpoint
 
-__all__ = ["Arrived", "CoordinatorLinks", "Links", "NodeLinks"]
+__all__ = ["Arrived", "BothLinks", "CoordinatorLinks", "Links", "NodeLinks", "Pollable"]
+
+Pollable = zmq.Socket[bytes] | int
+"""What a driver waits for: a socket of ZeroMQ, or any descriptor."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +29,7 @@ class Arrived:
 class Links(Protocol):
     """All connections of one process, by identity key."""
 
-    def pollables(self) -> Iterable[zmq.Socket[bytes]]:
+    def pollables(self) -> Iterable[Pollable]:
         """What to poll for reading; asked before each poll."""
 
     def receive(self) -> list[Arrived]:
@@ -100,3 +103,26 @@ class CoordinatorLinks:
     def close(self) -> None:
         """Hang up on everybody."""
         self._endpoint.close()
+
+
+class BothLinks:
+    """Two sets of connections as one: a letter leaves by the first of them that reaches its addressee."""
+
+    def __init__(self, first: Links, second: Links) -> None:
+        """Their owners close them."""
+        self._first, self._second = first, second
+
+    def pollables(self) -> Iterator[Pollable]:
+        """What to poll for reading."""
+        yield from self._first.pollables()
+        yield from self._second.pollables()
+
+    def receive(self) -> list[Arrived]:
+        """What has come by either."""
+        return self._first.receive() + self._second.receive()
+
+    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+        """Send by the first, else by the second; False if neither has them."""
+        return self._first.send(addressee, letter, signature) or self._second.send(
+            addressee, letter, signature
+        )

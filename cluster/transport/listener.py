@@ -15,7 +15,7 @@ from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.dialer import RECEIVE_AT_ONCE
 from cluster.transport.doorkeeper import Doorkeeper, hang_up
 from cluster.transport.frames import Frame, check_size, fits
-from cluster.transport.profile import ROUTER_OPTIONS, check_endpoint, check_libzmq, prepare
+from cluster.transport.profile import ROUTER_OPTIONS, check_endpoint, check_libzmq, patiently, prepare
 from cluster.transport.selfcheck import check_admission
 from cluster.transport.zap import AllowSet, ZapHandler
 
@@ -54,6 +54,7 @@ class CoordinatorEndpoint:
         secret_key: bytes,
         allowed: Mapping[bytes, str],
         *,
+        endpoint: str = "",
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -63,6 +64,7 @@ class CoordinatorEndpoint:
             bind: `tcp://address:port`; the port may be `*`.
             secret_key: our own secret transport key, 32 bytes.
             allowed: the transport keys (32 bytes) that may connect, each with a label for people.
+            endpoint: where others dial, if not at `bind`: to an onion service the way is long.
             allowance: how much each peer may send.
             clock: seconds on a monotonic clock.
 
@@ -86,15 +88,15 @@ class CoordinatorEndpoint:
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
         self._door = Doorkeeper(self._context, self._socket, "door")
         try:
-            self._listen(bind, secret_key)
+            self._listen(bind, secret_key, endpoint)
             self._waiting.extend(check_admission(self))
             self.counters = Counters()
         except BaseException:
             self.close()
             raise
 
-    def _listen(self, bind: str, secret_key: bytes) -> None:
-        prepare(self._socket, ROUTER_OPTIONS, bind)
+    def _listen(self, bind: str, secret_key: bytes, endpoint: str) -> None:
+        prepare(self._socket, patiently(ROUTER_OPTIONS, endpoint), bind)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, secret_key)
         try:
             self._socket.bind(bind)

@@ -1,7 +1,7 @@
 """The socket profile: every option of every socket in one table, set before use and read back.
 
 ZAP_DOMAIN and ZAP_ENFORCE_DOMAIN belong together: without both, a CURVE server admits every key.
-ROUTER_HANDOVER stays off: with it, whoever claims a routing id takes over the other's connection.
+ROUTER_HANDOVER stays off: with it, a peer that claims a routing id takes over the other's connection.
 """
 
 from __future__ import annotations
@@ -24,8 +24,12 @@ __all__ = [
     "ZAP_DOMAIN",
     "check_endpoint",
     "check_libzmq",
+    "is_onion",
+    "listening_at",
     "loopback_of",
+    "patiently",
     "prepare",
+    "prepare_dialling",
 ]
 
 LIBZMQ_FLOOR = (4, 3, 5)
@@ -71,6 +75,12 @@ DEALER_OPTIONS: Options = {
 }
 """Nodes and clients: queue only for a finished connection; libzmq adds the jitter to the interval itself."""
 
+TOR = "127.0.0.1:9050"
+"""Where Tor's own SOCKS5 proxy listens, unless its owner chose otherwise."""
+
+PATIENCE_MS = 20_000
+"""How long a handshake with an onion service may take: three times there and back, by six machines each time."""
+
 NOT_READABLE = frozenset({zmq.SocketOption.ROUTER_MANDATORY, zmq.SocketOption.ROUTER_HANDOVER})
 """libzmq lets nobody read these back; tests show what they do instead."""
 
@@ -99,6 +109,26 @@ def prepare(socket: zmq.Socket[bytes], options: Options, endpoint: str) -> None:
     for option, value in options.items():
         if option not in NOT_READABLE and _plain(socket.getsockopt(option)) != value:
             raise ConfigError(f"libzmq did not accept {option.name}; refusing to start without it")
+
+
+def prepare_dialling(socket: zmq.Socket[bytes], endpoint: str, socks: str = "") -> None:
+    """As `prepare`, for an end that dials: an onion service by a SOCKS5 proxy, which alone can find its name."""
+    if not is_onion(endpoint):
+        prepare(socket, DEALER_OPTIONS, endpoint)
+        return
+    by = socks or TOR
+    prepare(socket, {**patiently(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: by.encode()}, by)
+
+
+def patiently(options: Options, endpoint: str) -> Options:
+    """The options of either end, with more time for the handshake where the endpoint is an onion service."""
+    return {**options, zmq.SocketOption.HANDSHAKE_IVL: PATIENCE_MS} if is_onion(endpoint) else options
+
+
+def is_onion(endpoint: str) -> bool:
+    """Whether an endpoint is an onion service, whose name no name server must be asked for."""
+    found = _ENDPOINT.fullmatch(endpoint)
+    return found is not None and (found["host"] or "").lower().rstrip(".").endswith(".onion")
 
 
 def _plain(value: int | bytes) -> int | bytes:
@@ -148,6 +178,19 @@ def _host_is_sound(six: str | None, host: str | None, listen: bool) -> bool:
     except ValueError:
         return False
     return not listen and _NAME.fullmatch(host) is not None
+
+
+def listening_at(endpoint: str) -> str:
+    """Where to listen to be reached at an endpoint: at its address, or for a name at every address of this machine.
+
+    Behind an onion service only this machine's own Tor dials in.
+    """
+    found = _ENDPOINT.fullmatch(endpoint)
+    if found is None or _host_is_sound(found["six"], found["host"], listen=True):
+        return endpoint
+    only_here = found["host"] == "localhost" or is_onion(endpoint)
+    address = "127.0.0.1" if only_here else "0.0.0.0"  # noqa: S104 -- only known keys are let in
+    return f"tcp://{address}:{found['port']}"
 
 
 def loopback_of(address: str) -> str:

@@ -27,7 +27,7 @@ baseline:
 
 limits:
   amount: {sent: unlimited}      # the tiers say how much; only the vault may receive everything
-  fee: {max: 200_000sat, max_rate: 150sat/vB, max_share: 1%}
+  fee: {max: 200_000sat, min_rate: 0.1sat/vB, max_rate: 150sat/vB, max_share: 1%}
   velocity:
     - {window: 24h, count: 60, fees: 0.02btc}
 

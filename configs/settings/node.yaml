@@ -11,6 +11,22 @@ network: regtest
 # makes the file and writes this line; one that is named later is written once enough peers have answered.
 anchor: /media/key/assent.anchor
 
+# Who tells this node of the chain: for the rules of its policy that need it, and for `assent balance` here. A Bitcoin
+# node that serves block filters, Bitcoin Core or an Electrum server, one or a list that must agree
+# (docs/howto/your-own-node.md). Without this line the node knows nothing of the chain.
+chain: 192.168.1.5:8333
+
+# Where a coordinator is reached now, by its name in the roster, if it moved since: its key proves who answers. A client's
+# and a person's file may say it too.
+coordinators:
+  home-coordinator: tcp://192.168.1.30:7711
+
+# The SOCKS5 proxy by which a coordinator at an .onion name is dialled; without this line Tor's own on this machine.
+socks: 127.0.0.1:9050
+
+# How many requests of one client may be open here; the same line in the coordinator's config.yaml counts there.
+open_requests: 1000
+
 # Where this node's records follow to, sealed, so that its words and this store bring back a dead disk with policies,
 # budgets, freezes and open requests (docs/howto/keep-state-elsewhere.md). Without this section they follow nowhere.
 state_store:

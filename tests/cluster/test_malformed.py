@@ -6,6 +6,8 @@ unless it does: half a minute for all of them); `ASSENT_FUZZ_SEED` where to begi
 
 from __future__ import annotations
 
+import base64
+import json
 import os
 import time
 from collections.abc import Callable
@@ -19,32 +21,35 @@ import zmq
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from nacl.bindings import crypto_scalarmult_base as public_of
-from shipped import CONFIGS
-from spends import payment
-from vss_double import blob, item, number
-from world import World
+from profiles.shipped import CONFIGS
+from signers.lone_signer import LoneSigner
+from worlds.spends import payment
+from worlds.vss_double import blob, item, number
+from worlds.world import World
 
-from cluster import sealed
-from cluster.backup import Backup, BackupError, read_backup, write_backup
-from cluster.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter
+from cluster.cli.psbt_files import _decoded
 from cluster.errors import StateError, WrongPassphrase
-from cluster.journal import read
-from cluster.public_part import read_public_part
-from cluster.records import Head, Record
-from cluster.roster import RosterError
-from cluster.roster_file import read_roster_file, write_roster_file
-from cluster.scheme import KeygenTrouble
-from cluster.schemes import Wallet, read_wallet
-from cluster.settings import profile_of_text
+from cluster.keys import sealed
+from cluster.letters.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter
+from cluster.records.chain import Head, Record
+from cluster.records.journal import read
+from cluster.roster.file import read_roster_file, write_roster_file
+from cluster.roster.public_part import read_public_part
+from cluster.roster.roster import RosterError
+from cluster.settings.brought import unwrapped
+from cluster.settings.files import profile_of_text
+from cluster.settings.strict_yaml import SettingsError
 from cluster.state_store import KeyValue, KeyVersion, NoSuchKey, Page, vss_messages
 from cluster.state_store.batches import Batch, Position, StoreHead
 from cluster.state_store.findings import Code, StoreFault
 from cluster.state_store.reading import look, read_chain
 from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role
-from cluster.strict_yaml import SettingsError
 from cluster.transport import CoordinatorEndpoint
+from cluster.wallets.backup import Backup, BackupError, read_backup, write_backup
+from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.wallet import Wallet, read_wallet
 from curve import tagged_hash
-from taproot import PsbtRefused, read_spend
+from taproot import Payment, PsbtRefused, build_psbt, read_spend, same_wallet, without_previous
 
 pytestmark = pytest.mark.patient
 
@@ -150,6 +155,38 @@ def psbt_door() -> Door:
     _, wallet, _ = staged()
     good = tuple(payment(wallet, coins=n) for n in (1, 2, 5))
     return Door(good, lambda data: read_spend(data, wallet.public), (PsbtRefused,))
+
+
+def brought_psbt_door() -> Door:
+    """A PSBT as a person brings it, with previous transactions, in any form."""
+    signer = LoneSigner("brought")
+    payments = [Payment(b"\x6a", 199_000)]
+    psbt = build_psbt(signer.wallet, coins=signer.coins(2), payments=payments, fee_sats=1_001)
+    text = base64.b64encode(psbt)
+
+    def read_brought(data: bytes) -> object:
+        return read_spend(without_previous(_decoded(unwrapped(data))[0]), signer.wallet)
+
+    good = (
+        psbt,
+        text,
+        psbt.hex().encode(),
+        b'{"psbt": "%s", "fee": 0.1}' % text,
+        text.decode().encode("utf-16"),
+    )
+    return Door(good, read_brought, (PsbtRefused, ValueError))
+
+
+def descriptor_door() -> Door:
+    wallet = LoneSigner("brought").wallet
+    halves = [wallet.descriptor(branch=branch) for branch in (0, 1)]
+    listed = [{"desc": half, "active": True, "internal": bool(branch)} for branch, half in enumerate(halves)]
+    texts = (wallet.descriptor(), "# both\n" + "\n".join(halves), json.dumps({"descriptors": listed}))
+
+    def read_descriptors(data: bytes) -> object:
+        return same_wallet(wallet, unwrapped(data).decode())
+
+    return Door(tuple(map(str.encode, texts)), read_descriptors, (ValueError,))
 
 
 def policy_door() -> Door:
@@ -297,6 +334,8 @@ class Shelf:
 DOORS: dict[str, Callable[[], Door]] = {
     "letter": letter_door,
     "psbt": psbt_door,
+    "brought psbt": brought_psbt_door,
+    "descriptor": descriptor_door,
     "policy": policy_door,
     "roster": roster_door,
     "public part": public_part_door,

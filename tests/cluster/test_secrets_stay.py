@@ -15,23 +15,25 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 import pytest
-from spends import payment
-from wire import Envelope
-from world import World
+from worlds.spends import payment
+from worlds.wire import Envelope
+from worlds.world import World
 
-import cluster.keys
-from cluster.driver import ENTROPY_BYTES
-from cluster.keys import Seed
-from cluster.party import seal_seed
-from cluster.sealed import MINIMUM_COST, unseal
+import cluster.keys.seed
+from cluster.keys.sealed import MINIMUM_COST, unseal
+from cluster.keys.seed import Seed
+from cluster.process.driver import ENTROPY_BYTES
+from cluster.process.party import seal_seed
 from curve import SecretBytes, SecretScalar
 from curve.context import ffi
 
 if TYPE_CHECKING:
     from _typeshed import TraceFunction
 
-HOUSE = cluster.keys.__file__.removesuffix("cluster/keys.py")
-PACKAGES = tuple(f"{HOUSE}{name}/" for name in ("curve", "frost", "musig2", "taproot", "policy", "cluster"))
+HOUSE = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
+PACKAGES = tuple(
+    f"{HOUSE}{name}/" for name in ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster")
+)
 
 DOORS = {
     "SecretScalar.from_bytes",
@@ -47,6 +49,7 @@ DOORS = {
     "TransportKey.__init__",
     "seal",
     "unseal",
+    "SeedWords.entropy",
     "seal_seed",
     "passphrase_bytes",
     "_stretched",

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from psbt_mutations import WITNESS_UTXO, Draft, Input, Output, sized
+from worlds.psbt_mutations import WITNESS_UTXO, Draft, Input, Output, sized
 
 from curve import Point, SecretScalar, TweakContext, schnorr_sign, schnorr_verify
 from taproot import Network, address_to_script, script_to_address, script_type

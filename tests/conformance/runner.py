@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
-NOT_READERS = {"__main__", "runner"}
+NOT_READERS = {"__main__", "runner", "test_conformance", "vector_files"}
 SUFFIXES = {".json", ".csv"}
 
 Cases = list[tuple[str, Callable[[], None]]]

@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 from conformance.bip340 import cases
+from conformance.vector_files import official, parameters, skip_without_official
 from hypothesis import given
 from hypothesis import strategies as st
-from vector_files import official, parameters, skip_without_official
 
 from curve import SecretScalar, schnorr_sign, schnorr_verify
 

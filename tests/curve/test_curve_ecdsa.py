@@ -1,10 +1,6 @@
 """ECDSA: what is signed verifies under another library, with a low S, and slips are refused."""
 
 import pytest
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.asymmetric.utils import Prehashed, encode_dss_signature
-from cryptography.hazmat.primitives.hashes import SHA256
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -14,6 +10,12 @@ SECRET = bytes(31) + b"\x07"
 
 
 def is_signature(key: bytes, digest: bytes, compact: bytes) -> bool:
+    # Late, so that the other test runs in Pyodide, which lacks this package.
+    from cryptography.exceptions import InvalidSignature
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.asymmetric.utils import Prehashed, encode_dss_signature
+    from cryptography.hazmat.primitives.hashes import SHA256
+
     public = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256K1(), key)
     der = encode_dss_signature(int.from_bytes(compact[:32], "big"), int.from_bytes(compact[32:], "big"))
     try:

@@ -5,7 +5,7 @@ import wallycore
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from curve import N, Point, Scalar, Tweak, TweakContext, bip32_tweak
+from curve import N, Point, Scalar, Tweak, TweakContext, bip32_tweak, tweaked_key
 
 # BIP 32, test vector 2, chain m.
 XPUB = (
@@ -30,6 +30,23 @@ def test_the_accumulators_give_the_secret_key(d: int, steps: list[tuple[int, boo
     even = (sign * Scalar(d) + context.secret_offset()) * Point.GENERATOR
     assert even.has_even_y()
     assert even.xonly() == context.xonly() == context.plain()[1:]
+
+
+@given(st.integers(1, N - 1), tweaks)
+def test_what_is_remembered_is_what_is_computed(d: int, steps: list[tuple[int, bool]]) -> None:
+    point, chosen = (
+        Scalar(d) * Point.GENERATOR,
+        tuple(Tweak(value.to_bytes(32), mode) for value, mode in steps),
+    )
+    try:
+        wanted = TweakContext.start(point).apply_all(chosen)
+    except ValueError:
+        for _ in range(2):
+            with pytest.raises(ValueError, match="infinity"):
+                tweaked_key(point, chosen)
+        return
+    assert tweaked_key(point, chosen) == wanted
+    assert tweaked_key(Point.from_bytes(point.to_bytes()), chosen) is tweaked_key(point, chosen)
 
 
 def test_tweaks_are_refused() -> None:

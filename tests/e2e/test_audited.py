@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from overheard import Overheard
-from spends import STRANGER, payment
+from e2e.overheard import Overheard
+from worlds.spends import STRANGER, payment
 
-from cluster.backup import read_backup
-from cluster.local import CLIENT, COORDINATOR
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

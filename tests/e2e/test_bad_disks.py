@@ -14,11 +14,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from bad_disks import MIB, can_mount, failing_disk, fill, grow, limit_files, small_disk
-from crash_cluster import NETWORK, CrashCluster, audit, profiles
+from e2e.bad_disks import MIB, can_mount, failing_disk, fill, grow, limit_files, small_disk
+from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 
-from cluster.local import CLIENT, COORDINATOR
-from cluster.storage import DataDir, Store
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
 
 pytestmark = pytest.mark.slow
 

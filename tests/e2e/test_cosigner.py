@@ -2,63 +2,34 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-import cosigner_process
 import pytest
-from bitcoin_rules import core_accepts, prevouts
 from btclib.tx import Tx
-from crash_cluster import profiles
+from e2e.cosigner import Cosigner
+from e2e.cosigner_process import expression
+from e2e.crash_cluster import profiles
+from e2e.warm import WarmCluster
+from worlds.bitcoin_rules import core_accepts, prevouts
 
-from cluster.backup import read_backup
-from cluster.local import CLIENT, COORDINATOR, LocalCluster
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from cluster.wallets.backup import read_backup
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow
-
-SCRIPT = Path(cosigner_process.__file__)
-
-
-class Cosigner:
-    """The process, by its standard streams."""
-
-    def __init__(self) -> None:
-        self._process = subprocess.Popen(
-            [sys.executable, str(SCRIPT)],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            cwd=SCRIPT.parent.parent,
-            env={"PYTHONPATH": str(SCRIPT.parent.parent)},
-        )
-
-    def does(self, act: str, source: Path, target: Path) -> None:
-        """It reads one file and writes another."""
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._process.stdin.write(f"{act} {source} {target}\n")
-        self._process.stdin.flush()
-        assert self._process.stdout.readline() == "done\n"
-
-    def end(self) -> None:
-        """It ends, and its nonces with it."""
-        self._process.kill()
-        self._process.communicate()
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
     """Three nodes and an outside co-signer: each two of the four sign, favourite is the co-signer with home."""
     root = tmp_path_factory.mktemp("cosigner") / "c"
-    with LocalCluster(root, profiles(), kdf_memory_mib=19) as made:
+    with WarmCluster(root, profiles(), kdf_memory_mib=19) as made:
         made.create()
         made.accept_roster()
         made.start(COORDINATOR, *made.nodes)
-        words = ("--scheme", "musig2", "--cosigner", f"core={cosigner_process.expression()}")
+        words = ("--scheme", "musig2", "--cosigner", f"core={expression()}")
         made.make_wallet("shared", 2, *words, "--favourite", "home,core")
         yield made
 
@@ -122,7 +93,7 @@ def test_a_cosigner_signs_by_files_alone(
     half = cluster.run(CLIENT, "sign", str(back), "--timeout", "60s", passphrase=True).need()
     assert (half["state"], half["waits_for"]) == ("cosigning", ["core"])
     assert half["psbt"] == str(back.with_name(f"{back.stem}.cosign.psbt"))
-    for more in ((), ("--out", str(file.with_name(f"{file.stem}.twice.psbt")))):
+    for more in ((), ("--note", "another word"), ("--out", str(file.with_name(f"{file.stem}.twice.psbt")))):
         again = cluster.run(CLIENT, "sign", str(back), "--timeout", "60s", *more, passphrase=True).need()
         assert (again["request_id"], again["state"]) == (half["request_id"], "cosigning")
         assert Path(str(again["psbt"])).read_bytes() == Path(str(half["psbt"])).read_bytes()

@@ -18,15 +18,18 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from crash_cluster import CrashCluster, audit, profiles
-from crash_launcher import Moment
+from e2e.crash_cluster import CrashCluster, audit, profiles
+from e2e.crash_launcher import Moment
 
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.errors import StateError
-from cluster.local import CLIENT, COORDINATOR, Done
 
 pytestmark = pytest.mark.slow
 
 FULL = os.environ.get("ASSENT_CRASH_MATRIX") == "full"
+SCHEMES = ["frost", "musig2"][: 1 + FULL]
+"""Signing takes the same letters and records in both; the stories kill every machine at every step of each."""
+
 PER_CLUSTER = 7
 """Wallets in one cluster: a node has 16 host keys, and a crash may cost two."""
 
@@ -204,7 +207,7 @@ SOME_SIGNING_OF_THE_COORDINATOR = {
 }
 
 
-@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+@pytest.mark.parametrize("scheme", SCHEMES)
 @pytest.mark.parametrize("away", ["offline", *([""] if FULL else [])], ids=["two", "three"][: 1 + FULL])
 def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
     """One request for each moment; with one node away, whoever was killed must itself come back and sign."""
@@ -237,7 +240,7 @@ def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
 
 
 BESIDES = {
-    "boot", "clock", "HELLO", "NONCE_REQUEST",
+    "boot", "clock", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
     "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK",
 }  # fmt: skip
 """What comes with a start, or again and again, whatever is asked: no step of a request or of a key generation."""
@@ -260,7 +263,7 @@ def every_kind_has_its_moment(cluster: CrashCluster) -> None:
         assert kinds - known <= BESIDES, (name, kinds - known - BESIDES)
 
 
-@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+@pytest.mark.parametrize("scheme", SCHEMES)
 def test_a_client_that_is_killed_goes_on_with_the_same_request(
     cluster: CrashCluster,
 ) -> None:

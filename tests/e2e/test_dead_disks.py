@@ -9,13 +9,15 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from crash_cluster import PROFILE
-from vss_double import VssDouble, vss_double
+from e2e.crash_cluster import PROFILE
+from e2e.sheets import sheet
+from e2e.warm import WarmCluster
+from worlds.vss_double import VssDouble, vss_double
 
-from cluster.local import CLIENT, COORDINATOR, Done, LocalCluster
-from cluster.party import unseal_seed
-from cluster.records import Record
-from cluster.storage import DataDir, Store
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from cluster.records.chain import Record
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt
 
@@ -26,7 +28,7 @@ UNLIMITED = "velocity: unlimited"
 LIMITED = "velocity: [{window: 24h, sum: 100btc, count: 4_000}]"
 
 
-class Stored(LocalCluster):
+class Stored(WarmCluster):
     """Three nodes: home keeps its state in a directory, phone at a VSS server, offline nowhere."""
 
     def with_store(self, name: str, *lines: str) -> None:
@@ -40,15 +42,6 @@ class Stored(LocalCluster):
 
     def place(self, name: str) -> DataDir:
         return DataDir(self.datadir(name), NETWORK)
-
-    def passphrase(self, name: str) -> bytes:
-        return (self.root / f"{name}.passphrase").read_bytes().strip()
-
-    def words_file(self, name: str) -> Path:
-        file = self.root / f"{name}.words"
-        file.write_text(" ".join(unseal_seed(self.place(name), self.passphrase(name)).words()))
-        file.chmod(0o600)
-        return file
 
     def in_step(self, name: str) -> Mapping[str, object]:
         return self.store_is(name, behind=0)
@@ -65,7 +58,7 @@ class Stored(LocalCluster):
 
     def brought_back(self, name: str, where: str) -> Mapping[str, object]:
         """The node's disk is lost; what `assent recover --from-store` says of the new one."""
-        words = self.words_file(name)
+        words = sheet(self, name)
         shutil.rmtree(self.datadir(name))
         typed = ("recover", "--from-store", where, "--words-file", str(words), "--kdf-memory", "19")
         return self.run(name, *typed, passphrase=True).need()
@@ -91,7 +84,7 @@ class Stored(LocalCluster):
             time.sleep(0.05)
 
     def pay(self, label: str) -> Done:
-        from cluster.backup import read_backup
+        from cluster.wallets.backup import read_backup
 
         file = str(self.ask(COORDINATOR, {"do": "backup", "wallet": WALLET})["file"])
         public: PublicWallet = read_backup(file.encode())[1].public

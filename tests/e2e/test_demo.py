@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import re
+import sqlite3
 import subprocess
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,13 +15,13 @@ from typing import Any
 import pbk
 import pytest
 import wallycore
-from bitcoin_rules import core_accepts
+from worlds.bitcoin_rules import core_accepts
 
-from cluster.demo import FRIEND, PAID_SATS, STRANGER
-from cluster.local import CLIENT, COORDINATOR, LocalCluster
-from cluster.party import unseal_seed
-from cluster.regtest import RegtestChain
-from cluster.storage import DataDir
+from cluster.demo.demo import FRIEND, PAID_SATS, STRANGER
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from cluster.demo.regtest import RegtestChain
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
 from curve import schnorr_verify
 from taproot import Network, PublicWallet, address_to_script, read_spend, signing_tasks
 
@@ -110,7 +112,9 @@ def test_the_signature_is_bip_340_for_the_output_key_and_this_spend(ran: Ran) ->
     signature = bytes.fromhex(ran.facts["signature"])
     read: Any = wallycore.tx_from_bytes(ran.transaction, wallycore.WALLY_TX_FLAG_USE_WITNESS)
     assert bytes(wallycore.tx_get_input_witness(read, 0, 0)) == signature
-    psbt = (ran.root / "pay-a-friend.psbt").read_bytes()
+    [book] = ran.place(CLIENT).path.glob("coins-*.sqlite3")
+    with closing(sqlite3.connect(book)) as coins:
+        [[psbt]] = coins.execute("SELECT psbt FROM payment").fetchall()
     wallet = wallet_of(ran)
     spend = read_spend(psbt, wallet)
     (task,) = signing_tasks(psbt, spend, wallet)
@@ -141,7 +145,6 @@ def test_every_node_says_what_it_thinks_and_all_refuse_the_theft(ran: Ran) -> No
         assert verdict["decision"] == "refuse"
         assert any(reason.startswith("policy-amount-sent: ") for reason in verdict["reasons"])
         assert any(STRANGER in reason for reason in verdict["reasons"])
-    assert (ran.root / "pay-a-friend.signed.psbt").exists()
     assert not (ran.root / "pay-a-stranger.signed.psbt").exists()
 
 

@@ -14,19 +14,19 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from crash_cluster import NETWORK, CrashCluster, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
 from bench.flood import flood, flooder_words
 from bench.process import resident_mib
-from cluster.local import CLIENT, COORDINATOR
-from cluster.party import opened
-from cluster.storage import DataDir
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 
 STRANGERS = 4_000
 MOST_MORE_MIB = 20.0
-KNOCKER = Path(__file__).resolve().parents[1] / "flooding.py"
+KNOCKER = Path(__file__).with_name("flooding.py")
 
 
 @pytest.fixture
@@ -63,6 +63,14 @@ def await_line(cluster: CrashCluster, node: str) -> None:
         time.sleep(0.1)
 
 
+def await_hanging_up(pid: int) -> None:
+    """The coordinator has let go of most strangers."""
+    deadline = time.monotonic() + 60
+    while len(list(Path(f"/proc/{pid}/fd").iterdir())) >= STRANGERS / 2:
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
 @contextmanager
 def strangers(cluster: CrashCluster, kind: str) -> Iterator[None]:
     """While the block runs, so many connections stand at the door, or are at once opened anew."""
@@ -84,6 +92,7 @@ def strangers(cluster: CrashCluster, kind: str) -> Iterator[None]:
 def test_thousands_of_strangers_cost_nobody_anything(cluster: CrashCluster) -> None:
     """One after the other: silent, with a greeting, with frames of 100 MiB; memory is that of all of them."""
     pid = cluster.running[COORDINATOR].pid
+    sign(cluster, "first")  # which loads what reads a payment
     before = resident_mib(pid)
     most = before
     for kind in ("silent", "greeting", "huge"):
@@ -94,7 +103,7 @@ def test_thousands_of_strangers_cost_nobody_anything(cluster: CrashCluster) -> N
                 await_line(cluster, "phone")
             sign(cluster, kind)
             most = max(most, resident_mib(pid))
-            assert len(list(Path(f"/proc/{pid}/fd").iterdir())) < STRANGERS / 2
+            await_hanging_up(pid)
     print(f"\nthe coordinator's memory: {before:.1f} MiB before, {most:.1f} at most")
     assert most - before < MOST_MORE_MIB
 

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from crash_cluster import NETWORK, CrashCluster, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.hardening import MEMORY_BYTES
-from cluster.local import CLIENT, COORDINATOR
-from cluster.party import unseal_seed
-from cluster.storage import DataDir
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.process.hardening import MEMORY_BYTES
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

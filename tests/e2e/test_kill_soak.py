@@ -1,12 +1,16 @@
 """`kill -9` at random, again and again, while one client asks for hundreds of signatures.
 
-Every 0.7 s (on a slow machine: every 0.7 of a restart) one of the four processes is chosen at random and killed,
+Every 0.7 s (on a slow machine: every 0.7 of the last restart) one of the four processes is chosen at random and killed,
 whatever it does, and started again at once; one that is still starting is spared. Each request must end signed, and
 nothing that `audit` knows may be broken. `ASSENT_KILL_REQUESTS` says how many requests; 300 unless it does.
+
+The whole run has no time limit, as that would measure the machine. When a request has outlived `OVERDUE` kills, the
+killing stops until it is signed: a slow cluster catches up then, and no further restart frees one that has stalled.
 """
 
 from __future__ import annotations
 
+import math
 import os
 import shutil
 import signal
@@ -20,16 +24,16 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from bitcoin_rules import core_accepts, prevouts
-from crash_cluster import NETWORK, CrashCluster, audit, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
+from worlds.bitcoin_rules import core_accepts, prevouts
 
-from cluster.client_line import ClientLine, now
-from cluster.client_views import SigningView
-from cluster.local import CLIENT, COORDINATOR
-from cluster.party import opened, unseal_seed
-from cluster.schemes import Wallet
-from cluster.storage import DataDir
-from cluster.wallet_book import WalletBook
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.devices.client_views import SigningView
+from cluster.devices.wallet_book import WalletBook
+from cluster.process.device_line import ClientLine, now
+from cluster.process.party import opened, unseal_seed
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
@@ -38,7 +42,10 @@ KILL_EVERY_S = 0.7
 AT_ONCE = 8
 """How many requests are open together."""
 
-PATIENCE_S = 120 + 1.5 * REQUESTS
+OVERDUE = 8
+CALM_S = 120
+"""How long an overdue request may take after the last kill; less than the life of a verdict, which ends a stall."""
+
 ENDED = frozenset({"refused", "rejected", "expired", "closed"})
 
 
@@ -50,6 +57,9 @@ class Killer:
     random: Random
     restart_s: float
     next_at: float = 0.0
+    starting: dict[str, float] = field(default_factory=dict)
+    killed_at: float = field(default_factory=time.monotonic)
+    due: int = 0
     kills: Counter[str] = field(default_factory=Counter)
 
     @property
@@ -57,8 +67,8 @@ class Killer:
         """How long after one kill the next is due."""
         return KILL_EVERY_S * max(1.0, self.restart_s)
 
-    def turn(self) -> None:
-        """Start whoever is dead, and kill one when it is time."""
+    def turn(self, *, rests: bool) -> None:
+        """Start whoever is dead, and kill one when it is time, unless the killer rests."""
         for name, process in tuple(self.cluster.running.items()):
             if process.poll() is not None:
                 assert process.returncode == -signal.SIGKILL, (
@@ -68,12 +78,17 @@ class Killer:
                 )
                 self.cluster.forget(name)
                 self.cluster.spawn(name)
-        if time.monotonic() >= self.next_at:
+                self.starting[name] = time.monotonic()
+            elif name in self.starting and self.cluster.is_up(name):
+                self.restart_s = time.monotonic() - self.starting.pop(name)
+        if not rests and time.monotonic() >= self.next_at:
+            self.due += 1
             self.next_at = time.monotonic() + self.every_s
             name = self.random.choice(sorted(self.cluster.running))
             if self.cluster.is_up(name):
                 self.cluster.running[name].kill()
                 self.kills[name] += 1
+                self.killed_at = time.monotonic()
 
 
 @contextmanager
@@ -84,7 +99,7 @@ def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientLine, Wa
         keys = party.keys(unseal_seed(party.place, secret))
         made = WalletBook.of(party.records).wallets[wallet].wallet
         assert made is not None
-        with ClientLine(party, keys) as line:
+        with ClientLine(party, keys, WalletBook.of(party.records)) as line:
             yield line, made
 
 
@@ -94,7 +109,14 @@ class Asked:
 
     psbt: Path
     view: SigningView
+    kills_before: int
     at: float = field(default_factory=time.monotonic)
+
+
+def said(view: SigningView) -> str:
+    """How a request stands, and what each node says of it."""
+    nodes = [(one.reach, one.verdict and one.verdict.codes) for one in view.nodes.values()]
+    return f"{view.state} {view.codes} {nodes}"
 
 
 def restart_s(cluster: CrashCluster, name: str) -> float:
@@ -123,7 +145,9 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
             waiting, under_way = psbts[::-1], list[Asked]()
 
             def turn() -> bool:
-                killer.turn()
+                kills = killer.kills.total()
+                killer.turn(rests=any(kills - asked.kills_before >= OVERDUE for asked in under_way))
+                assert time.monotonic() - killer.killed_at < CALM_S, [said(a.view) for a in under_way]
                 for asked in [asked for asked in under_way if asked.view.final is not None]:
                     taken.append(time.monotonic() - asked.at)
                     final = asked.view.final
@@ -138,17 +162,17 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
                         wallet, psbt.read_bytes(), "", now(), os.urandom(32)
                     )
                     line.say(step)
-                    under_way.append(Asked(psbt, line.client.signing[request_id]))
+                    under_way.append(Asked(psbt, line.client.signing[request_id], kills))
                 return not under_way
 
-            assert line.wait(turn, PATIENCE_S), [(a.view.state, a.view.codes) for a in under_way]
+            assert line.wait(turn, math.inf)
         whole = time.monotonic() - begun
     counts = audit(cluster)
     print(
-        f"\n{len(taken)} signed in {whole:.0f} s; {killer.kills.total()} kills, one each {killer.every_s:.1f} s, "
-        f"{dict(killer.kills)}; a restart {restart:.2f} s, the slowest request {max(taken) / restart:.1f} of it, "
-        f"the median {statistics.median(taken) / restart:.1f}; {dict(counts)}"
+        f"\n{len(taken)} signed in {whole:.0f} s; {killer.kills.total()} kills, {dict(killer.kills)}, at last "
+        f"one each {killer.every_s:.1f} s; a restart {restart:.2f} s, the slowest request "
+        f"{max(taken) / restart:.1f} of it, the median {statistics.median(taken) / restart:.1f}; {dict(counts)}"
     )
     assert len(taken) == REQUESTS
-    assert killer.kills.total() > 0.2 * whole / killer.every_s
+    assert killer.kills.total() > 0.2 * killer.due
     assert len(killer.kills) == 4

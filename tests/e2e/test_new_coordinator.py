@@ -3,33 +3,22 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import time
 from pathlib import Path
 
 import pytest
-from crash_cluster import NETWORK, CrashCluster, audit, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
+from e2e.sheets import sheet
 
-from cluster.codec import open_inner
-from cluster.journal import RequestKept, read
-from cluster.local import CLIENT, COORDINATOR
-from cluster.messages import Kind
-from cluster.party import unseal_seed
-from cluster.storage import DataDir, Store
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.letters.codec import open_inner
+from cluster.letters.kinds import Kind
+from cluster.records.journal import RequestKept, read
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
 
 pytestmark = pytest.mark.slow
-
-
-def words_of(cluster: CrashCluster, name: str) -> Path:
-    """A party's 24 words in a private file, as its owner has them on paper."""
-    place = DataDir(cluster.datadir(name), NETWORK)
-    seed = unseal_seed(place, (cluster.root / f"{name}.passphrase").read_bytes().strip())
-    file = cluster.root / f"{name}.words"
-    descriptor = os.open(file, os.O_WRONLY | os.O_CREAT, 0o600)
-    with os.fdopen(descriptor, "w") as out:
-        out.write(" ".join(seed.words()))
-    return file
 
 
 def requests_of(cluster: CrashCluster, name: str) -> set[bytes]:
@@ -54,7 +43,7 @@ def test_a_new_coordinator_with_an_empty_database_ends_the_same_request(
         while not any("request" in line for line in cluster.trace("home").read_text().splitlines()):
             assert time.monotonic() < deadline, cluster.log("home")
             time.sleep(0.05)
-        words = words_of(cluster, COORDINATOR)
+        words = sheet(cluster, COORDINATOR)
         cluster.stop(COORDINATOR, kill=True)
         shutil.rmtree(cluster.datadir(COORDINATOR))
 
@@ -116,7 +105,7 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
-        words = words_of(cluster, COORDINATOR)
+        words = sheet(cluster, COORDINATOR)
         roster = str(root / "roster.json")
         base = ("recover", "--role", "coordinator", "--yes", "--kdf-memory", "19", "--words-file", str(words))
         for name, more, code, said in (
@@ -129,7 +118,7 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
                 shutil.copy(root / "home.passphrase", root / "new.passphrase")
             done = cluster.run(name, *base, *more, passphrase=True)
             assert (done.code, said in done.talk + json.dumps(done.facts)) == (code, True), done
-        others = words_of(cluster, "home")
+        others = sheet(cluster, "home")
         base = (*base[:-1], str(others))
         done = cluster.run("new", *base, "--name", COORDINATOR, "--roster", roster, passphrase=True)
         assert done.code == 3

@@ -3,7 +3,7 @@
 After healing the next signature comes within two heartbeats, and an order that comes after an owner's no is not obeyed.
 A connection ends after 5 s of silence, with the letters in it, and no honest coordinator orders what has less than 15 s
 to live: an order that comes when its nonces, approvals or request are over needs an attacker, and has its story in
-memory (tests/cluster/test_story_stale_orders.py).
+memory (tests/cluster/stories/test_story_stale_orders.py).
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from chaos_proxy import ChaosProxy
-from crash_cluster import CrashCluster, audit, profiles
-from namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
+from e2e.chaos_proxy import ChaosProxy
+from e2e.crash_cluster import CrashCluster, audit, profiles
+from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
 
-from cluster.codec import Letter, open_letter
-from cluster.local import COORDINATOR, _free_port
-from cluster.messages import Kind
-from cluster.transcripts import read_transcript
+from cluster.demo.local_cluster import COORDINATOR, _free_port
+from cluster.letters.codec import Letter, open_letter
+from cluster.letters.kinds import Kind
+from cluster.letters.transcripts import read_transcript
 
 pytestmark = pytest.mark.slow
 

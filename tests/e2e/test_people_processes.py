@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from spends import STRANGER, payment
+from e2e.warm import WarmCluster
+from worlds.spends import STRANGER, payment
 
-from cluster.backup import read_backup
-from cluster.local import CLIENT, COORDINATOR, LocalCluster
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from cluster.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +46,7 @@ def look(cluster: LocalCluster, name: str, words: tuple[str, ...] = ("requests",
 
 def test_two_people_on_their_own_devices(tmp_path: Path) -> None:
     profiles = dict.fromkeys(("home", "phone", "offline"), POLICY)
-    with LocalCluster(tmp_path / "c", profiles, kdf_memory_mib=19, people=PEOPLE) as cluster:
+    with WarmCluster(tmp_path / "c", profiles, kdf_memory_mib=19, people=PEOPLE) as cluster:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)
@@ -94,7 +95,7 @@ def test_a_treasurer_agrees_to_a_looser_policy_and_another_cancels_it(tmp_path: 
     policy = POLICY + "change: {people: {treasurer: 2}, cooldown: 24h}\n"
     (tmp_path / "loose.yaml").write_text(policy.replace("90_000sat", "95_000sat"))
     profiles = dict.fromkeys(("home", "phone", "offline"), policy)
-    with LocalCluster(tmp_path / "c", profiles, kdf_memory_mib=19, people=PEOPLE) as cluster:
+    with WarmCluster(tmp_path / "c", profiles, kdf_memory_mib=19, people=PEOPLE) as cluster:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import cast
 
 import pytest
-from crash_cluster import NETWORK, CrashCluster, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.local import CLIENT, COORDINATOR
-from cluster.storage import DataDir
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from crash_cluster import NETWORK, CrashCluster, profiles
+from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.codec import Mouth
-from cluster.driver import system_clock
-from cluster.keys import Keys, Seed
-from cluster.local import CLIENT, COORDINATOR, Done
-from cluster.messages import NO_ID, Body, KeygenRequest, Kind, StatusQuery
-from cluster.party import opened, unseal_seed
-from cluster.roster import Roster
-from cluster.storage import DataDir
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from cluster.keys.seed import Keys, Seed
+from cluster.letters.codec import Mouth
+from cluster.letters.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
+from cluster.process.driver import system_clock
+from cluster.process.party import opened, unseal_seed
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
 from cluster.transport import NodeEndpoint
 from cluster.transport.dialer import LinkState
 

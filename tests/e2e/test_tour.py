@@ -1,4 +1,4 @@
-"""The tutorial, followed to the letter with real processes, and what a person would look at on the way."""
+"""The long way, followed to the letter with real processes, and what a person would look at on the way."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ import stat
 from pathlib import Path
 
 import pytest
-from tour import REPOSITORY, Block, Tour, blocks, json_of
+from e2e.tour import REPOSITORY, Block, Tour, blocks, json_of
 
-from cluster.backup import read_backup
+from cluster.wallets.backup import read_backup
 from taproot import read_spend
 
 pytestmark = pytest.mark.slow
 
-TUTORIAL = REPOSITORY / "docs" / "tutorial.md"
+TUTORIAL = REPOSITORY / "docs" / "the-long-way.md"
 
 
 START = next(block for block in blocks(TUTORIAL) if "coordinator run" in block.text)
@@ -50,7 +50,7 @@ def private_stays_private(home: Path, words: dict[str, str]) -> None:
     """No seed words in any file, no address, amount or note in a log, nothing that others may open."""
     assert set(words) == {"home", "phone", "offline", "relay", "laptop"}
     for path in home.rglob("*"):
-        if not path.is_file() or path.name == "words":
+        if not path.is_file():
             continue
         data = path.read_bytes()
         assert not any(said.encode() in data for said in words.values()), path

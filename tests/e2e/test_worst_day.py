@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-import json
 import shutil
-import socket
 import time
 from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from bitcoin_rules import core_accepts
-from spends import STRANGER, payment
+from e2e.sheets import sheet
+from e2e.tour import free_port
+from e2e.warm import WarmCluster
+from worlds.bitcoin_rules import core_accepts
+from worlds.spends import STRANGER, payment, scanned
 
-from cluster.backup import qr_parts, read_backup
-from cluster.local import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
-from cluster.party import unseal_seed
-from cluster.storage import Anchor, DataDir
-from taproot import Network, WalletPath, address_to_script
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
+from cluster.process.party import unseal_seed
+from cluster.storage.anchor import Anchor
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import qr_parts, read_backup
+from taproot import Network, OutPoint, WalletPath, address_to_script
 
 pytestmark = pytest.mark.slow
 
@@ -41,18 +43,6 @@ rescue: {{to: {PLACE}, fee: 50_000sat}}
 NODES = ("home", "phone", "offline")
 
 
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
-def words_of(cluster: LocalCluster, name: str) -> str:
-    """The sheet that the owner wrote."""
-    place = DataDir(cluster.datadir(name), NETWORK)
-    return " ".join(unseal_seed(place, f"the passphrase of {name}".encode()).words())
-
-
 def read_anchor(cluster: LocalCluster, name: str, file: Path) -> tuple[int, int]:
     """How far, and in which lineage, a node's anchor vouches for its records."""
     seed = unseal_seed(DataDir(cluster.datadir(name), NETWORK), f"the passphrase of {name}".encode())
@@ -68,16 +58,8 @@ def scan(wallet_json: Path, file: Path) -> list[tuple[bytes, int]]:
         (wallet.public.script(WalletPath(0, 3)), 250_000),
         (wallet.public.script(WalletPath(1, 0)), 50_000),
     ]
-    unspents = [
-        {
-            "txid": bytes([i + 1]).hex() * 32, "vout": i, "scriptPubKey": script.hex(),
-            "amount": sats / 100_000_000, "height": 100 + i, "desc": "tr(...)",
-        }
-        for i, (script, sats) in enumerate(coins)
-    ]  # fmt: skip
-    file.write_text(
-        json.dumps({"success": True, "unspents": unspents, "total_amount": 0.003}), encoding="utf-8"
-    )
+    outpoints = (OutPoint(bytes([i + 1]) * 32, i) for i in range(len(coins)))
+    file.write_text(scanned((outpoint, *coin) for outpoint, coin in zip(outpoints, coins, strict=True)))
     return coins
 
 
@@ -102,7 +84,7 @@ def approve_rescue(cluster: LocalCluster, *names: str, code: int = 0) -> None:
 
 
 def test_a_person_freezes_every_disk_burns_and_two_sheets_rescue_everything(tmp_path: Path) -> None:
-    cluster = LocalCluster(
+    cluster = WarmCluster(
         tmp_path / "c", dict.fromkeys(NODES, POLICY), kdf_memory_mib=19, people={"eva": ("security",)}
     )
     with cluster:
@@ -117,7 +99,7 @@ def test_a_person_freezes_every_disk_burns_and_two_sheets_rescue_everything(tmp_
         drilled(cluster, backup_file)
         person_freezes(cluster, tmp_path, payment(wallet, script=STRANGER))
         rescued_by_a_client(cluster, tmp_path)
-        sheets = {name: words_of(cluster, name) for name in ("home", "offline")}
+        sheets = {name: sheet(cluster, name).read_text() for name in ("home", "offline")}
     shutil.rmtree(cluster.root)
     transaction = rescued(tmp_path, sheets, backup_file)
     assert core_accepts(transaction, coins)
@@ -182,18 +164,18 @@ def rescued_by_a_client(cluster: LocalCluster, tmp_path: Path) -> None:
 def rescued(tmp_path: Path, sheets: Mapping[str, str], backup_file: Path) -> bytes:
     """Two nodes from their sheets and the printed backup, on new machines; the finished transaction."""
     names = tuple(sheets)
-    new = LocalCluster(tmp_path / "new", dict.fromkeys(names, POLICY), kdf_memory_mib=19)
+    new = WarmCluster(tmp_path / "new", dict.fromkeys(names, POLICY), kdf_memory_mib=19)
     new.root.mkdir()
     with new:
         for name in names:
             (new.root / f"{name}.passphrase").write_text("another\n", encoding="utf-8")
-            sheet = new.root / f"{name}.words"
-            sheet.write_text(sheets[name], encoding="utf-8")
-            for private in (sheet, new.root / f"{name}.passphrase"):
+            words = new.root / f"{name}.words"
+            words.write_text(sheets[name], encoding="utf-8")
+            for private in (words, new.root / f"{name}.passphrase"):
                 private.chmod(0o600)
             new.run(
                 name, "recover", "--network", NETWORK, "--backup", str(backup_file), "--name", name, "--yes",
-                "--words-file", str(sheet), "--kdf-memory", "19", passphrase=True,
+                "--words-file", str(words), "--kdf-memory", "19", passphrase=True,
             ).need()  # fmt: skip
         where = f"tcp://127.0.0.1:{free_port()}"
         new.start(*names, more=("--rescue", f"home={where}"))
@@ -202,7 +184,9 @@ def rescued(tmp_path: Path, sheets: Mapping[str, str], backup_file: Path) -> byt
             profile.write_text(POLICY, encoding="utf-8")
             new.run(name, "policy", "set", str(profile), passphrase=True).need()
             # Of a 2-of-3 one peer is left, and two would have to vouch for what is lost: the owner does.
-            new.run(name, "quarantine", "end", "--yes", passphrase=True).need()
+            ended = new.run(name, "quarantine", "end", "--yes", passphrase=True)
+            # A slow machine has waited long enough by itself.
+            assert ended.code == 0 or "in no question" in str(ended.facts)
         asking = new.begin(
             "home", "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB",
             "--listen", where, "--timeout", "90s",
@@ -217,9 +201,7 @@ def rescued(tmp_path: Path, sheets: Mapping[str, str], backup_file: Path) -> byt
 def test_a_person_says_yes_to_a_rescue_that_a_node_gathers(tmp_path: Path) -> None:
     asks = POLICY.replace("50_000sat}", "50_000sat, then: {ask: {owner: true, people: {treasurer: 1}}}}")
     people = {"ann": ("treasurer",)}
-    with LocalCluster(
-        tmp_path / "c", dict.fromkeys(NODES, asks), kdf_memory_mib=19, people=people
-    ) as cluster:
+    with WarmCluster(tmp_path / "c", dict.fromkeys(NODES, asks), kdf_memory_mib=19, people=people) as cluster:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *NODES)
@@ -252,15 +234,13 @@ def sign(cluster: LocalCluster, tmp_path: Path, psbt: bytes, name: str) -> Done:
 
 
 def test_a_disk_dies_the_rest_signs_and_words_with_a_peers_copy_bring_the_node_back(tmp_path: Path) -> None:
-    with LocalCluster(tmp_path / "c", dict.fromkeys(NODES, POLICY), kdf_memory_mib=19) as cluster:
+    with WarmCluster(tmp_path / "c", dict.fromkeys(NODES, POLICY), kdf_memory_mib=19) as cluster:
         cluster.create()
         cluster.accept_roster()
         cluster.start(COORDINATOR, *NODES)
         cluster.make_wallet("vault", 2)
         _, wallet = read_backup((cluster.root / "home.vault.json").read_bytes())
-        sheet = cluster.root / "phone.words"
-        sheet.write_text(words_of(cluster, "phone"), encoding="utf-8")
-        sheet.chmod(0o600)
+        words = sheet(cluster, "phone")
         cluster.stop("phone", kill=True)
         shutil.rmtree(cluster.datadir("phone"))
         alone = sign(cluster, tmp_path, payment(wallet, script=STRANGER, label="alone"), "alone")
@@ -271,7 +251,7 @@ def test_a_disk_dies_the_rest_signs_and_words_with_a_peers_copy_bring_the_node_b
         cluster.run("home", "backup", "show", "--wallet", "vault", "--out", str(copy)).need()
         cluster.run(
             "phone", "recover", "--network", NETWORK, "--backup", str(copy), "--name", "phone", "--yes",
-            "--words-file", str(sheet), "--kdf-memory", "19", "--anchor", str(anchor), passphrase=True,
+            "--words-file", str(words), "--kdf-memory", "19", "--anchor", str(anchor), passphrase=True,
         ).need()  # fmt: skip
         assert read_anchor(cluster, "phone", anchor) == (0, 0), "it vouches for nothing before the peers have"
         cluster.start("phone")

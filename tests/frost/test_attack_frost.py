@@ -1,8 +1,8 @@
 """Attacks on FROST that no vector tries: faults while signing, and what errors would keep of a secret."""
 
 import pytest
-from dkg_runs import Run, altered, draw
-from frost_dealer import deal
+from signers.dkg_runs import Run, altered, draw
+from signers.frost_dealer import deal
 
 import frost
 from curve import Point, Scalar, SecretScalar

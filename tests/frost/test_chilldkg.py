@@ -5,9 +5,9 @@ import pickle
 from itertools import combinations
 
 import pytest
-from dkg_runs import Run, altered, draw
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from signers.dkg_runs import Run, altered, draw
 
 import frost
 from curve import N, Point, Scalar, SecretScalar, schnorr_verify, tagged_hash

@@ -7,7 +7,7 @@ import random
 
 import pytest
 from ecc.ecc import frost as theirs
-from frost_dealer import Dealt, deal
+from signers.frost_dealer import Dealt, deal
 
 import frost as ours
 from curve import SecretScalar

@@ -3,7 +3,7 @@
 from itertools import combinations
 
 import pytest
-from frost_dealer import deal
+from signers.frost_dealer import deal
 
 from curve import Point, Scalar, SecretScalar
 from frost import (

@@ -4,7 +4,7 @@ import random
 from collections.abc import Mapping
 
 import pytest
-from frost_dealer import Dealt, deal
+from signers.frost_dealer import Dealt, deal
 
 from curve import N, Point, Tweak, schnorr_verify
 from frost import (

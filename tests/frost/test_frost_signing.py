@@ -6,9 +6,9 @@ import random
 from itertools import combinations
 
 import pytest
-from frost_dealer import Dealt, deal
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from signers.frost_dealer import Dealt, deal
 
 from curve import N, Point, Scalar, SecretScalar, Tweak, schnorr_verify
 from frost import (

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from conformance.bip445 import cases
-from vector_files import OWN, official, parameters, skip_without_official
+from conformance.vector_files import OWN, official, parameters, skip_without_official
 
 
 @pytest.mark.parametrize("run", parameters(cases, [OWN / "bip445.json"]))

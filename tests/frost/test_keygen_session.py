@@ -4,7 +4,7 @@ import copy
 import pickle
 
 import pytest
-from dkg_runs import Run, altered, draw
+from signers.dkg_runs import Run, altered, draw
 
 import frost
 from frost.dkg_messages import ParticipantMsg1

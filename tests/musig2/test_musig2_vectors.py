@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from conformance.bip327 import NOT_EXPRESSIBLE, cases
-from vector_files import OFFICIAL, official, parameters, skip_without_official
+from conformance.vector_files import OFFICIAL, official, parameters, skip_without_official
 
 EXPRESSIBLE = [file for file in official("bip327") if not file.name.startswith("det_sign")]
 

@@ -13,15 +13,17 @@ from random import Random
 
 from simulator.simulated import Shape, Simulated
 from simulator.weather import Network
-from wire import honest
+from worlds.wire import honest
 
 from cluster.audit import Finding
-from cluster.codec import encode
-from cluster.drill_records import DrillSigned
-from cluster.head_records import LineageKept, PeerDoubted, QuarantineKept
-from cluster.journal import (
+from cluster.letters.codec import encode
+from cluster.node.owner_words import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
+from cluster.records.chain import Head, Record
+from cluster.records.clocks import RecoveredKept
+from cluster.records.drills import DrillSigned
+from cluster.records.heads import LineageKept, PeerDoubted, QuarantineKept
+from cluster.records.journal import (
     CopyConfirmed,
-    RecoveredKept,
     RosterKept,
     SignedKept,
     UsedKept,
@@ -30,9 +32,7 @@ from cluster.journal import (
     note,
     read,
 )
-from cluster.owner_says import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
-from cluster.records import Head, Record
-from cluster.schemes import Wallet, known_keys
+from cluster.wallets.wallet import Wallet, known_keys
 
 HEARD_MS = 11_000
 """Two heartbeats and a little: whoever lives knows by then how far the others have come."""

@@ -9,16 +9,17 @@ from typing import Any
 from unittest.mock import patch
 
 from simulator.simulated import Disk, Simulated
-from world import TestIdentity
+from worlds.world import TestIdentity
 
-from cluster.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, SignedKept
-from cluster.judge import PolicyJudge
-from cluster.messages import Decision
-from cluster.node_orders import Orders
-from cluster.node_verdicts import Verdicts
-from cluster.storage import Store
-from cluster.turn import Turn
-from cluster.vault import Vault
+from cluster.judge.policy_judge import PolicyJudge
+from cluster.letters.kinds import Decision
+from cluster.machine.turn import Turn
+from cluster.node.orders import Orders
+from cluster.node.vault import Vault
+from cluster.node.verdicts import Verdicts
+from cluster.records.chain import NO_WALLET
+from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, SignedKept
+from cluster.storage.store import Store
 
 NODE = "node1"
 """Whose program has the bug, where it is a node's."""
@@ -37,12 +38,14 @@ class Plant:
 
 
 def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
-    """A machine that never writes these down."""
+    """A machine that acts on these and never writes them down."""
     honest = Turn.note
 
-    def note(self: Turn, body: Any, *args: Any, **named: Any) -> None:
-        if not (self._mouth.public == who and isinstance(body, kinds)):
-            honest(self, body, *args, **named)
+    def note(self: Turn, body: Any, wallet_id: bytes = NO_WALLET) -> None:
+        if self._mouth.public == who and isinstance(body, kinds):
+            self._apply(body, wallet_id)
+        else:
+            honest(self, body, wallet_id)
 
     return patch.object(Turn, "note", note)
 

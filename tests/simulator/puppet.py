@@ -7,10 +7,10 @@ from random import Random
 import msgspec
 from simulator.simulated import Simulated
 from simulator.weather import Network, kinds_of
-from wire import Envelope
+from worlds.wire import Envelope
 
-from cluster.codec import BadLetter, Mouth, header_of, open_letter
-from cluster.messages import (
+from cluster.letters.codec import BadLetter, Mouth, header_of, open_letter
+from cluster.letters.kinds import (
     Body,
     Final,
     Kind,

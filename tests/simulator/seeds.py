@@ -22,15 +22,17 @@ from simulator.policies import BLOCKED, PAYEES, RESCUE, choose
 from simulator.puppet import Puppet
 from simulator.simulated import AFTER, CLIENTS, OLDER, Kind, Prepared, Shape, Simulated, prepared
 from simulator.weather import WEATHERS, Liar, Network, weather
-from wire import honest
-from world import Crash
+from worlds.restarted import check_devices
+from worlds.twins import unlike
+from worlds.wire import honest
+from worlds.world import Crash
 
 from cluster.cli.audit import report_of
-from cluster.client import Client
-from cluster.drills import copy_digest
-from cluster.owner_says import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
-from cluster.records import NO_WALLET
-from cluster.schemes import Wallet
+from cluster.devices.client import Client
+from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
+from cluster.records.chain import NO_WALLET
+from cluster.requests.drills import copy_digest
+from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -91,6 +93,7 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
         digest.hexdigest(),
         story.lively,
         story.unheard,
+        story.unlike,
         story.losses,
         sum(view.final is not None and view.subject.route.name != "" for view in world.views),
     )
@@ -115,6 +118,7 @@ class Story:
     coins: int = 0
     lively: bool = True
     unheard: str = ""
+    unlike: str = ""
 
     def __post_init__(self) -> None:
         random = self.random
@@ -129,6 +133,7 @@ class Story:
         policies = choose(random, names)
         for name, text in policies.items():
             self.world.propose_policy(name, text)
+        self.idle = Random(f"assent/simulator/{self.seed}/idle")
         lost = Random(f"assent/simulator/{self.seed}/losses")
         self.losses = Losses(self.world, self.network, lost, policies, self.faults, lies=self.lies)
 
@@ -147,6 +152,7 @@ class Story:
                 self.fault()
             if turn in losses:
                 self.losses.strike()
+        self.unlike = unlike(self.world)
         self.heal()
         self.probe()
         self.end()
@@ -158,6 +164,9 @@ class Story:
         for name in world.audited:
             if world.seats[name].machine is None and self.random.random() < 0.8:
                 world.restart(name)
+        for name in world.audited:
+            if world.seats[name].machine is not None and self.idle.random() < 0.15:
+                world.snapshot(name)
 
     # Asking and answering.
 
@@ -357,4 +366,5 @@ class Story:
         world.advance(PROBE_MS + 120_000)
         world.run(ms=7_000)
         self.losses.check()
+        check_devices(world)
         world.close()

@@ -10,24 +10,28 @@ from itertools import permutations
 from pathlib import Path
 
 from simulator.policies import PEOPLE
-from watch import Watch
-from wire import Envelope
-from world import START_MS, World
+from worlds.watch import Watch
+from worlds.wire import Envelope
+from worlds.world import START_MS, World
 
-from cluster.charter import LeafPlan
-from cluster.client import Client
-from cluster.client_views import SigningView
-from cluster.codec import encode
-from cluster.effects import Now, Outgoing, Step
-from cluster.journal import RosterKept, note
-from cluster.judge import PolicyJudge
-from cluster.judging import Judge
-from cluster.node import Node
-from cluster.owner_says import PolicyProposed
-from cluster.records import NO_WALLET, Head, Record
-from cluster.schemes import Wallet, known_keys
-from cluster.settings import profile_of_texts
-from cluster.storage import Anchor, Store, TranscriptFile
+from cluster.devices.client import Client
+from cluster.devices.client_views import SigningView
+from cluster.judge.judgement import Judge
+from cluster.judge.policy_judge import PolicyJudge
+from cluster.letters.codec import encode
+from cluster.machine.step import Now, Outgoing, Step
+from cluster.node.node import Node
+from cluster.node.owner_words import PolicyProposed
+from cluster.records.chain import NO_WALLET, Head, Record
+from cluster.records.journal import RosterKept, note
+from cluster.records.past import Chain
+from cluster.settings.files import profile_of_texts
+from cluster.storage.anchor import Anchor
+from cluster.storage.archive import Archive
+from cluster.storage.store import Store
+from cluster.storage.transcript_file import TranscriptFile
+from cluster.wallets.charter import LeafPlan
+from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 
 CLIENTS = ("client", "till")
@@ -88,7 +92,9 @@ class Cluster(World):
         return Unwatched()
 
     def judge(self, name: str) -> Judge:
-        return PolicyJudge(self.roster, self.seats[name].identity.public, profile_of_texts)
+        return PolicyJudge(
+            self.roster, self.seats[name].identity.public, profile_of_texts, self.seats[name].chain
+        )
 
     def restart(self, name: str) -> None:
         disk = self.seats[name].disk
@@ -112,7 +118,8 @@ def prepared(kind: Kind) -> Prepared:
     world = Cluster(kind)
     wallet = world.make_wallet()
     world.run(ms=500)
-    disks = {name: tuple(seat.disk) for name, seat in world.seats.items() if name not in world.clients}
+    disks = {name: tuple(seat.disk) for name, seat in world.seats.items()}
+    disks = {**disks, **dict.fromkeys(world.clients, disks["client"])}  # only that one proposed the wallet
     return Prepared(kind, disks, wallet)
 
 
@@ -182,11 +189,21 @@ class Simulated(Cluster):
         seat = self.seats[name]
         if name in self.audited:
             self._reopen(name)
-        elif name in self.people and not seat.disk:
+        elif not seat.disk:
             seat.disk = list(self.made.disks[name])
         if name in self.anchors:
             seat.anchor = self.anchors[name].read()
         World.restart(self, name)
+
+    def snapshot(self, name: str, kept_ms: int = 0) -> None:
+        archive = self.seats[name].chain
+        while isinstance(archive, Archive) and archive.mark_more():
+            pass
+        super().snapshot(name, kept_ms)
+
+    def chain(self, name: str) -> Chain:
+        disk = self.seats[name].disk
+        return Archive(disk.store) if isinstance(disk, Disk) else super().chain(name)
 
     def _reopen(self, name: str) -> None:
         seat, path = self.seats[name], self.database(name)
@@ -281,7 +298,6 @@ class Simulated(Cluster):
         """A client asks for signatures, by the key path or by a leaf."""
         machine, wallet = self.seats[client].machine, self.made.wallet
         assert isinstance(machine, Client)
-        machine.known = known_keys({wallet.wallet_id: wallet})
         request_id, step = machine.request(
             wallet, psbt, "", self.now, self.entropy(), life_ms=life_ms, leaf=leaf
         )

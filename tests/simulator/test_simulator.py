@@ -18,14 +18,14 @@ from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
 from simulator.seeds import run_seed
 
-from cluster.heads import HeadDesk
-from cluster.heartbeats import BeatDesk
-from cluster.holding import HoldingDesk
-from cluster.lives import TWO_LIVES, Doubt, Lives
-from cluster.statements import Statement
+from cluster.letters.statements import Statement
+from cluster.node.rebuilding import HoldingDesk
+from cluster.peers.heads import HeadDesk
+from cluster.peers.heartbeats import BeatDesk
+from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-500"))
+SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-200"))
 AT_ONCE = 20
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""

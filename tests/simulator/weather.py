@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from random import Random
 
 import msgspec
-from evil import resigned
-from wire import Envelope, Hook, honest, rough
-from world import World
+from worlds.evil import resigned
+from worlds.wire import Envelope, Hook, honest, rough
+from worlds.world import World
 
-from cluster.codec import open_letter
-from cluster.messages import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
+from cluster.letters.codec import open_letter
+from cluster.letters.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
 
 KEPT_LETTERS = 500
 """So many letters an eavesdropper keeps."""

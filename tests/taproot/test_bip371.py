@@ -7,7 +7,7 @@ from base64 import b64decode
 from typing import Any
 
 import pytest
-from vector_files import OWN
+from conformance.vector_files import OWN
 
 from taproot import Network, PsbtRefused, inspect_psbt, strip
 

@@ -6,10 +6,10 @@ import json
 from base64 import b64decode
 
 import pytest
-from bitcoin_rules import core_accepts
 from btclib_wallet.psbt import Psbt
 from btclib_wallet.psbt.psbt import taproot_sig_hash
-from vector_files import OWN
+from conformance.vector_files import OWN
+from worlds.bitcoin_rules import core_accepts
 
 from curve import Tweak, schnorr_verify
 from musig2 import BIP328_CHAIN_CODE, AggregateKey, CoordinatorSession, InvalidContributionError

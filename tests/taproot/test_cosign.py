@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import combinations
 from random import Random
 
 import pytest
 from btclib.script import Witness
+from btclib_wallet.bip32 import BIP32KeyOrigin
 from btclib_wallet.psbt import Psbt
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -36,17 +38,23 @@ from taproot import (
     read_script_signatures,
     read_signatures,
     read_spend,
+    read_ways,
     signing_tasks,
     strip,
     write_contributions,
     write_script_signatures,
 )
 from taproot.final import _verify_input
+from taproot.keys import HARDENED
 
 SECRETS = [SecretScalar.from_bytes(tagged_hash("test/cosign", bytes([i]))) for i in range(3)]
 KEYS = [
     ExtendedKey(secret.point().to_bytes(), tagged_hash("test/cosign/chain-code", bytes([i])))
     for i, secret in enumerate(SECRETS)
+]
+MORE = [
+    ExtendedKey(SecretScalar.from_bytes(tagged_hash("test/cosign", bytes([i]))).point().to_bytes(), bytes(32))
+    for i in range(3, 8)
 ]
 
 
@@ -125,6 +133,36 @@ def test_fields_of_the_other_way_are_not_mixed_up() -> None:
     )
     assert read_contributions(written, WALLET, spend, WALLET.key, None) == ()
     assert read_contributions(written, WALLET, spend, PAIR.keys[0], None) == ()
+
+
+TREE = [aggregate([KEYS[0], *pair]) for pair in combinations(MORE, 2)]
+"""Ten quorums of six participants, of whom the first stands in all."""
+
+
+@pytest.mark.parametrize("given", [0, 1, len(TREE)])
+def test_of_a_larger_tree_any_number_of_quorums_may_have_nonces(given: int) -> None:
+    """Bitcoin Core lists the participants of every aggregate, and gives a nonce for each that its key stands in."""
+    leaves = tuple(Leaf(f"quorum-{i}", (key,)) for i, key in enumerate(TREE[1:]))
+    tree = PublicWallet(Network.REGTEST, TREE[0], quorum_leaves=leaves)
+    ways = [(TREE[0], None), *((leaf.keys[0], leaf) for leaf in leaves)]
+    coins = [Coin(OutPoint(bytes([i]) * 32, 0), 100_000, WalletPath(0, i)) for i in range(2)]
+    psbt = build_psbt(tree, coins=coins, payments=[Payment(b"\x6a", 199_000)], fee_sats=1_000)
+    spend = read_spend(psbt, tree)
+    nonces = [tuple(tagged_hash("test", bytes([i, j])) * 2 + b"xx" for j in range(2)) for i in range(given)]
+    written = psbt
+    for (key, leaf), pubnonces in zip(ways, nonces, strict=False):
+        one = Contribution(KEYS[0].public_key, pubnonces)
+        written = write_contributions(written, tree, spend, key, leaf, [one])
+    document = Psbt.parse(written)
+    for one_input in document.inputs:
+        one_input.musig2_participant_pub_keys = {
+            key.key.public_key: [participant.public_key for participant in key.participants] for key in TREE
+        }
+    found = read_ways(bytes(document.serialize(check_validity=False)), tree, spend, ways)
+    assert [[one.pubnonces for one in some] for some in found] == [
+        *([pubnonces] for pubnonces in nonces),
+        *([] for _ in TREE[given:]),
+    ]
 
 
 Spoil = Callable[[Psbt], None]
@@ -370,6 +408,33 @@ def test_a_leaf_of_another_wallet_is_not_taken_for_the_one_of_its_name() -> None
             WALLET.leaf_at(WalletPath(0, 0), leaf)
         with pytest.raises(ValueError, match="no such leaf"):
             signing_tasks(psbt, spend, WALLET, leaf)
+
+
+@pytest.mark.parametrize("version", [0, 2])
+def test_an_origin_that_is_written_twice_is_no_hint(version: int) -> None:
+    """As Bitcoin Core 31 has it for a participant of several aggregates who also stands in a leaf of its own."""
+    prefix = (HARDENED + 86, HARDENED + 1, HARDENED)
+    own = [replace(KEYS[0], origin=(b"core", prefix)), *KEYS[1:]]
+    leaf = Leaf("alone", (WalletKey(own[0], branches=(2, 3)),), older=9)
+    wallet = PublicWallet(Network.REGTEST, aggregate(own), recovery_leaves=(leaf,))
+    coin, payments = Coin(OutPoint(bytes(32), 1), 90_000, WalletPath(0, 7)), [Payment(b"\x6a", 40_000)]
+    psbt = build_psbt(
+        wallet, coins=[coin], payments=payments, fee_sats=900, change=WalletPath(1, 3), psbt_version=version
+    )
+    spend = read_spend(psbt, wallet)
+
+    def written(key: bytes, steps: tuple[int, ...]) -> bytes:
+        document = Psbt.parse(fill(psbt, wallet, spend))
+        for one in (document.inputs[0], document.outputs[-1]):
+            one.taproot_hd_key_paths |= {key: ([], BIP32KeyOrigin(b"core", [*prefix, *steps]))}
+        return bytes(document.serialize(check_validity=False))
+
+    assert read_spend(written(own[0].public_key[1:], prefix), wallet) == spend
+    assert read_spend(written(KEYS[1].public_key[1:], prefix), wallet) == spend
+    with pytest.raises(
+        PsbtRefused, match="wrong-derivation"
+    ):  # this one leads to an address, and to another key
+        read_spend(written(own[0].public_key[1:], (2, 7)), wallet)
 
 
 def _root(document: Psbt) -> None:

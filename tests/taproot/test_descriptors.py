@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import textwrap
+from collections.abc import Callable
 from random import Random
 
 import pytest
@@ -83,6 +86,54 @@ def test_the_same_wallet_in_either_form() -> None:
     one = wallet("one")
     assert same_wallet(one, one.descriptor()) is None
     assert same_wallet(one, "\n".join(one.descriptor(branch=branch) for branch in (0, 1))) is None
+
+
+def core_says(one: PublicWallet, *, active: bool = True) -> str:
+    """What `listdescriptors` prints of a wallet that has others too, in no order."""
+    ours = [
+        {"desc": one.descriptor(branch=branch), "active": active, "range": [0, 999], "next": 0}
+        | ({"internal": branch == 1} if active else {})
+        for branch in (1, 0)
+    ]
+    before = {"desc": wallet("before").descriptor(branch=0), "active": False}
+    other = {"desc": "wpkh([7b967aa8]xpub/0/*)#abcdefgh", "active": True, "internal": False}
+    return json.dumps({"wallet_name": "w", "descriptors": [other, *([before] if active else []), *ours]})
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        core_says,
+        lambda one: core_says(one, active=False),
+        lambda one: json.dumps({"label": "vault", "descriptor": one.descriptor()}),
+        lambda one: (
+            f"# Receive and change descriptor (BIP389):\n{one.descriptor()}\n\n"
+            f"# Receive descriptor (Bitcoin Core):\r\n{one.descriptor(branch=0)}\r\n\r\n"
+            f"# Change descriptor (Bitcoin Core):\n{one.descriptor(branch=1)}"
+        ),
+        lambda one: "\n".join(textwrap.wrap(one.descriptor(branch=0) + one.descriptor(branch=1), 76)),
+    ],
+    ids=["Bitcoin Core", "Bitcoin Core, only watched", "one in JSON", "Sparrow", "wrapped by a mail"],
+)
+def test_the_same_wallet_as_other_programs_save_it(written: Callable[[PublicWallet], str]) -> None:
+    one, other = wallet("one"), wallet("other")
+    assert same_wallet(one, written(one)) is None
+    assert same_wallet(one, written(other)) == f"at {WalletPath(0, 0)} it has another address"
+
+
+def test_a_file_that_holds_two_wallets_is_not_one_of_them() -> None:
+    one, other = wallet("one"), wallet("other")
+    mixed = f"{one.descriptor()}\n{one.descriptor(branch=0)}\n{other.descriptor(branch=1)}"
+    assert same_wallet(one, mixed) == f"at {WalletPath(1, 0)} it has another address"
+    for text in (
+        "{}",
+        '{"descriptors": [1]}',
+        '{"descriptors": 1}',
+        "{" * 9_000,
+        '{"descriptors": {"desc": 1}}',
+    ):
+        with pytest.raises(ValueError, match="JSON without descriptors"):
+            same_wallet(one, text)
 
 
 def test_what_differs_is_said() -> None:

@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from lone_signer import LoneSigner
+from signers.lone_signer import LoneSigner
 
+from cluster.demo.regtest import RegtestChain
 from cluster.errors import ChainError
-from cluster.regtest import RegtestChain
 from taproot import (
     Coin,
     FinalTransaction,

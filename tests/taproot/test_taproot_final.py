@@ -13,9 +13,9 @@ import wallycore
 from btclib.tx import Tx
 from btclib_wallet.psbt import Psbt
 from conformance import bip328, bip341
-from lone_signer import LoneSigner
-from psbt_mutations import WITNESS_UTXO, draft
-from vector_files import official, parameters, skip_without_official
+from conformance.vector_files import official, parameters, skip_without_official
+from signers.lone_signer import LoneSigner
+from worlds.psbt_mutations import WITNESS_UTXO, draft
 
 import taproot.sighash
 from curve import schnorr_verify

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
-from base64 import b64encode
 
 import pytest
 import wallycore
-from lone_signer import LoneSigner
-from psbt_mutations import OUT_TAP_DERIVATION, TAP_DERIVATION, draft
+from signers.lone_signer import LoneSigner
+from worlds.psbt_mutations import OUT_TAP_DERIVATION, TAP_DERIVATION, draft
 
 from taproot import (
     CHANGE,
+    MAX_INPUTS,
     RECEIVE,
     Coin,
     Network,
@@ -21,12 +21,12 @@ from taproot import (
     Spend,
     WalletPath,
     build_psbt,
-    decode_psbt,
     finalise,
     read_spend,
     require_c_backend,
     signing_tasks,
 )
+from taproot.reading import FURTHER
 
 SIGNER = LoneSigner("reading")
 WALLET = SIGNER.wallet
@@ -113,10 +113,11 @@ def at(path: WalletPath, *, change: WalletPath) -> bytes:
 
 
 def test_the_gap_moves_with_the_next_index() -> None:
-    psbt = at(WalletPath(RECEIVE, 20), change=WalletPath(CHANGE, 0))
+    far = WalletPath(RECEIVE, 20 + FURTHER)
+    psbt = at(far, change=WalletPath(CHANGE, 0))
     with pytest.raises(PsbtRefused, match="input-beyond-gap"):
         read_spend(psbt, WALLET)
-    assert read_spend(psbt, WALLET, next_receive=1).inputs[0].path == WalletPath(RECEIVE, 20)
+    assert read_spend(psbt, WALLET, next_receive=1).inputs[0].path == far
     psbt = at(WalletPath(RECEIVE, 0), change=WalletPath(CHANGE, 25))
     with pytest.raises(PsbtRefused, match="change-beyond-gap"):
         read_spend(psbt, WALLET, next_receive=10, next_change=5)
@@ -139,7 +140,7 @@ def test_the_size_is_that_of_the_signed_transaction() -> None:
         assert wallycore.tx_get_vsize(tx) == spend.signed_vsize
 
 
-def test_two_hundred_and_fifty_inputs_are_read_and_one_more_is_not() -> None:
+def test_as_many_inputs_as_are_allowed_are_read_and_one_more_is_not() -> None:
     def psbt_with(inputs: int) -> bytes:
         return build_psbt(
             WALLET,
@@ -149,11 +150,11 @@ def test_two_hundred_and_fifty_inputs_are_read_and_one_more_is_not() -> None:
             change=WalletPath(CHANGE, 0),
         )
 
-    spend = read_spend(psbt_with(250), WALLET)
-    tasks = signing_tasks(psbt_with(250), spend, WALLET)
-    assert len({task.sighash for task in tasks}) == 250
+    spend = read_spend(psbt_with(MAX_INPUTS), WALLET)
+    tasks = signing_tasks(psbt_with(MAX_INPUTS), spend, WALLET)
+    assert len({task.sighash for task in tasks}) == MAX_INPUTS
     with pytest.raises(PsbtRefused, match="too-large"):
-        read_spend(psbt_with(251), WALLET)
+        read_spend(psbt_with(MAX_INPUTS + 1), WALLET)
 
 
 @pytest.mark.parametrize(
@@ -177,15 +178,3 @@ def test_without_change_nothing_is_left_over() -> None:
     psbt = build_psbt(WALLET, coins=SIGNER.coins(1), payments=[Payment(b"\x6a", 99_000)], fee_sats=1_000)
     spend: Spend = read_spend(psbt, WALLET)
     assert (spend.fee_sats, len(spend.outputs)) == (1_000, 1)
-
-
-def test_a_file_holds_bytes_or_base64() -> None:
-    psbt = example()
-    text = b64encode(psbt)
-    for data in (psbt, text, text + b"\n", text[:60] + b"\r\n" + text[60:]):
-        assert decode_psbt(data) == psbt
-    for data in (b"", b"hello", text[:-1], text + b"\x1b", b"\xff" * 50, psbt.hex().encode()):
-        with pytest.raises(PsbtRefused, match="malformed"):
-            decode_psbt(data)
-    with pytest.raises(PsbtRefused, match="too-large"):
-        decode_psbt(b"A" * (2 << 20))

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import tracemalloc
-from time import perf_counter
+from time import thread_time
 
 import pytest
 import wallycore
 from btclib_wallet import descriptors
-from lone_signer import LoneSigner
+from signers.lone_signer import LoneSigner
 
 from curve import Point, TweakContext
 from taproot import (
@@ -103,9 +103,9 @@ def test_whoever_moves_the_gap_ahead_costs_neither_memory_nor_time() -> None:
     tracemalloc.start()
     for next_change in range(0, 7_000, 1_000):
         assert wallet.find(stranger, next_change=next_change) is None
-    started = perf_counter()
+    started = thread_time()
     assert wallet.find(stranger, next_change=50_000_000) is None
-    assert perf_counter() - started < 5
+    assert thread_time() - started < 5
     kept, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert kept < 32 << 20
@@ -222,6 +222,15 @@ def test_capitals_as_in_qr_codes_are_read() -> None:
     address = script_to_address(bytes.fromhex("0014" + "11" * 20), Network.MAINNET)
     assert address is not None
     assert address_to_script(f" {address.upper()}\n", Network.MAINNET) == bytes.fromhex("0014" + "11" * 20)
+    for uri in (
+        f"bitcoin:{address}",
+        f"BITCOIN:{address.upper()}?amount=0.1&label=rent%20a",
+        f"bitcoin:{address}#x",
+    ):
+        assert address_to_script(uri, Network.MAINNET) == bytes.fromhex("0014" + "11" * 20)
+    for other in ("bitcoin:", "bitcoin:?amount=1", "bitcoin:friends", f"litecoin:{address}"):
+        with pytest.raises(ValueError, match="not a Bitcoin address"):
+            address_to_script(other, Network.MAINNET)
 
 
 def test_looking_ahead_changes_nothing_but_the_time() -> None:

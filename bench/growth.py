@@ -1,0 +1,208 @@
+"""How a start grows with what was signed: a node after a thousand signatures and after many, and a client's command.
+
+One payment is signed by a living cluster. Its records are then written again and again with other ids, coins and times,
+spread over ten years, and each machine takes its snapshots in between as it does by itself.
+`ASSENT_BENCH_SIGNATURES=1000000` takes ten minutes.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import shutil
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from pathlib import Path
+from statistics import median
+
+from msgspec.structs import replace
+
+from bench.living import living
+from bench.process import resident_mib
+from bench.table import Cell, Table
+from cluster.demo.local_cluster import CLIENT, LocalCluster
+from cluster.keys.sealed import passphrase_bytes
+from cluster.keys.seed import Keys
+from cluster.letters.kinds import SignedLetter
+from cluster.machine.step import Now
+from cluster.node.node import Node
+from cluster.node.vault import Vault
+from cluster.process.party import Party, opened, unseal_seed
+from cluster.process.serving_node import policy_judge
+from cluster.records.chain import Body, Record
+from cluster.records.journal import RequestKept, SignedKept, note, read
+from cluster.storage.archive import Archive
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
+from curve import tagged_hash
+
+FEW, MANY = 1_000, int(os.environ.get("ASSENT_BENCH_SIGNATURES", "100000"))
+PAYMENTS = 10_000
+YEARS_MS = 10 * 366 * 86_400_000
+WEEK_MS = 7 * 86_400_000
+AT_ONCE = 10_000
+TURNS = 5
+OLD_CLIENT = "old-client"
+OF_REQUESTS = {"request", "judged", "signed", "final"}
+
+
+class Template:
+    """The records of one signed payment, to be written again as those of others."""
+
+    def __init__(self, records: Sequence[Record]) -> None:
+        entries = [(read(record), record.wallet_id) for record in records if record.kind in OF_REQUESTS]
+        self.entries = entries
+        self.request_id = next(entry.request_id for entry, _ in entries if hasattr(entry, "request_id"))
+        self.at_ms = entries[0][0].at_ms
+
+    def copy(self, number: int, at_ms: int) -> list[Record]:
+        """The records of another payment, made at this time."""
+        moved_ms = at_ms - self.at_ms
+        return [note(self._moved(entry, number, moved_ms), wallet_id) for entry, wallet_id in self.entries]
+
+    def _moved(self, entry: Body, number: int, moved_ms: int) -> Body:
+        request_id = tagged_hash("bench/request", number.to_bytes(8))
+        changes: dict[str, object] = {"at_ms": entry.at_ms + moved_ms}
+        if isinstance(entry, RequestKept):
+            letter = entry.request.letter.replace(self.request_id, request_id)
+            for old_ms in _times(letter, self.at_ms):
+                letter = letter.replace(_packed(old_ms), _packed(old_ms + moved_ms))
+            return replace(entry, request=SignedLetter(letter, entry.request.signature), **changes)
+        if hasattr(entry, "spend_id"):
+            changes["spend_id"] = tagged_hash("bench/spend", number.to_bytes(8))
+        if isinstance(entry, SignedKept):
+            changes["budget_ms"] = entry.budget_ms + moved_ms
+            changes["outpoints"] = ((tagged_hash("bench/coin", number.to_bytes(8)), 0),)
+        return replace(entry, request_id=request_id, **changes)
+
+
+def _packed(value: int) -> bytes:
+    """As MessagePack writes a time."""
+    return b"\xcf" + value.to_bytes(8)
+
+
+def _times(letter: bytes, near_ms: int) -> list[int]:
+    """The times in a letter, which lie near that of its request."""
+    places = (at for at in range(len(letter) - 9) if letter[at] == 0xCF)
+    values = (int.from_bytes(letter[at + 1 : at + 9]) for at in places)
+    return [value for value in values if abs(value - near_ms) <= WEEK_MS]
+
+
+def records_of(place: DataDir) -> list[Record]:
+    """Everything on the disk of a party that does not run."""
+    with opened(place) as party:
+        return list(party.records)
+
+
+def grow(place: DataDir, secret: bytes, template: Template, count: int) -> None:
+    """Let the records of a party become those of so many signatures."""
+    others = [record for record in records_of(place) if record.kind not in OF_REQUESTS]
+    for file in place.path.glob("records.sqlite3*"):
+        file.unlink()
+    with Store.create(place.database) as store:
+        store.append(others)
+    first_ms = template.at_ms - YEARS_MS
+    for begun in range(0, count, AT_ONCE):
+        done = min(count, begun + AT_ONCE)
+        with opened(place) as party:
+            for first in range(begun, done, 500):
+                numbers = range(first, min(done, first + 500))
+                copies = (template.copy(i, first_ms + YEARS_MS * i // count) for i in numbers)
+                party.store.append([record for copy in copies for record in copy])
+            if party.config.role == "node":
+                _put_away(party, party.keys(unseal_seed(place, secret)), first_ms + YEARS_MS * done // count)
+        print(f"\r{done:,} signatures on record", end="", file=sys.stderr, flush=True)
+    print(file=sys.stderr)
+
+
+def _put_away(party: Party, keys: Keys, at_ms: int) -> None:
+    """What a node does in idle time."""
+    with closing(Archive(party.store)) as archive:
+        while archive.mark_more():
+            pass
+        if archive.is_due:
+            roster = party.need_roster()
+            node = Node(
+                roster=roster,
+                roster_digest=party.roster_digest,
+                identity=keys.identity(),
+                boot_id=os.urandom(16),
+                vault=Vault(keys.secrets, keys.sealing_key()),
+                judge=policy_judge(roster, party.part.identity, archive),
+                records=archive,
+            )
+            party.store.append(node.snapshot(Now(at_ms, 0), os.urandom(32)).remember)
+
+
+def started(cluster: LocalCluster, name: str) -> tuple[float, float]:
+    """Seconds of a node's CPU until its ready line, and resident MiB."""
+    cluster.start(name)
+    pid = cluster.running[name].pid
+    fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rsplit(")", 1)[1].split()
+    cpu = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    resident = resident_mib(pid)
+    cluster.stop(name)
+    return cpu, resident
+
+
+def listed(cluster: LocalCluster, name: str) -> tuple[float, None]:
+    """Seconds of CPU of `assent wallets`."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    cluster.run(name, "wallets").need()
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, None
+
+
+def tables() -> Iterator[Table]:
+    """A start after few signatures and after many, by turns."""
+    with tempfile.TemporaryDirectory() as folder:
+        root = Path(folder) / "cluster"
+        with living(root) as asker:
+            asker.sign(asker.psbts(1, inputs=1))
+            time.sleep(1)
+        with asker.cluster as cluster:
+            rows = tuple(_rows(cluster, root))
+    yield Table(
+        name="growth",
+        title="What a start costs after so many signatures in ten years (medians of whole processes)",
+        columns=("start", "s of CPU", "MiB resident"),
+        rows=rows,
+        notes=(
+            "Bars: at most 3 times the CPU and 2 times the memory; a command of a client stays the same.",
+        ),
+    )
+
+
+def _rows(cluster: LocalCluster, root: Path) -> Iterator[tuple[Cell, ...]]:
+    places = {name: DataDir(cluster.datadir(name), "regtest") for name in (*cluster.nodes, CLIENT)}
+    disks = [records_of(places[name]) for name in cluster.nodes]
+    # Two of the three have signed it.
+    of_node = Template(next(disk for disk in disks if any(record.kind == "signed" for record in disk)))
+    few, many = cluster.nodes[:2]
+    sizes = {few: FEW, many: MANY}
+    for name, count in sizes.items():
+        secret = passphrase_bytes((root / f"{name}.passphrase").read_text(encoding="utf-8").strip())
+        grow(places[name], secret, of_node, count)
+    yield from _by_turns(
+        {
+            f"a node, {count:,} signatures": lambda name=name: started(cluster, name)
+            for name, count in sizes.items()
+        }
+    )
+    shutil.copytree(cluster.datadir(CLIENT), cluster.datadir(OLD_CLIENT))
+    grow(DataDir(cluster.datadir(OLD_CLIENT), "regtest"), b"", Template(records_of(places[CLIENT])), PAYMENTS)
+    yield from _by_turns(
+        {
+            "assent wallets, 1 payment": lambda: listed(cluster, CLIENT),
+            f"assent wallets, {PAYMENTS:,} payments": lambda: listed(cluster, OLD_CLIENT),
+        }
+    )
+
+
+def _by_turns(what: dict[str, Callable[[], tuple[float, float | None]]]) -> Iterator[tuple[Cell, ...]]:
+    runs = [{name: act() for name, act in what.items()} for _ in range(TURNS)]
+    for name in what:
+        yield name, median(run[name][0] for run in runs), runs[-1][name][1]

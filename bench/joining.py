@@ -1,0 +1,85 @@
+"""From nothing to a first address: one command a device, and the long way by single commands, by turns."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from e2e.joined import Devices
+
+from bench.table import Table
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+
+TURNS = 3
+NAMES = ("home", "phone", "offline")
+POLICY = """\
+schema: 1
+name: {name}
+network: regtest
+limits: {{amount: {{sent: unlimited}}, velocity: unlimited}}
+tiers: [{{name: all, when: {{pays_only: anyone}}, then: ask}}]
+"""
+
+
+class Counted(LocalCluster):
+    """Counts the commands, and gives them one after the other, as one person does."""
+
+    commands = 0
+
+    def _opened(self, *words, **more):
+        Counted.commands += 1
+        return super()._opened(*words, **more)
+
+    @staticmethod
+    def _each(names, act) -> None:
+        for name in names:
+            act(name)
+
+
+def joined(root: Path) -> int:
+    """`assent start` and `assent join`; how many commands that takes."""
+    devices = Devices(root, cost=())
+    try:
+        assert devices.all_the_way().startswith("bcrt1p")
+        return len(devices.typed)
+    finally:
+        devices.close()
+
+
+def by_hand(root: Path) -> int:
+    """The long way, with passphrases in files and nothing compared."""
+    Counted.commands = 0
+    with Counted(root, {name: POLICY.format(name=name) for name in NAMES}) as cluster:
+        cluster.create()
+        cluster.accept_roster()
+        cluster.start(COORDINATOR, *NAMES)
+        cluster.make_wallet("savings", 2)
+        cluster.run(CLIENT, "address").need()
+        return Counted.commands
+
+
+def tables() -> tuple[Table, ...]:
+    """Measure both."""
+    ways: dict[str, Callable[[Path], int]] = {"start and join": joined, "the long way": by_hand}
+    took: dict[str, list[float]] = {name: [] for name in ways}
+    typed = {}
+    for _ in range(TURNS):
+        for name, way in ways.items():
+            with TemporaryDirectory(prefix="assent-joining-") as root:
+                begun = time.monotonic()
+                typed[name] = way(Path(root))
+                took[name].append(time.monotonic() - begun)
+    rows = tuple((name, typed[name], median(took[name])) for name in ways)
+    return (
+        Table(
+            "joining",
+            "From nothing to the first address of a 2-of-3 on one machine, typed without a pause",
+            ("way", "commands", "seconds"),
+            rows,
+            (f"medians of {TURNS} turns; load {os.getloadavg()[0]:.1f}",),
+        ),
+    )

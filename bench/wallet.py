@@ -1,0 +1,72 @@
+"""What a wallet's answers cost with many coins, and one more block when much lies behind it."""
+
+from __future__ import annotations
+
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from statistics import median
+
+from coincurve import PublicKey
+from worlds.paper_chain import PaperChain
+
+from bench.table import Table
+from cluster.holdings.book import Book
+from cluster.holdings.sync import follow
+from taproot import Network, Payment, PublicWallet, WalletPath
+from taproot.choose import Terms, pay
+
+COINS = (1_000, 100_000)
+ADDRESSES = 20_000
+FRIEND = b"\x51\x20" + b"\x09" * 32
+TURNS = 5
+
+
+def _ms(act: object) -> float:
+    taken = []
+    for _ in range(TURNS):
+        started = time.process_time()
+        act()  # type: ignore[operator]
+        taken.append((time.process_time() - started) * 1000)
+    return median(taken)
+
+
+def _filled(book: Book, chain: PaperChain, coins: int, scripts: list[bytes]) -> None:
+    """So many coins over all addresses, a thousand a block; every tenth was spent."""
+    for start in range(0, coins, 1_000):
+        made = [chain.tx([], [(scripts[i % len(scripts)], 10_000 + i)]) for i in range(start, start + 1_000)]
+        chain.mine(made)
+    follow(book, chain, (0, 0), 0, lambda done, of: None)
+
+
+def tables() -> Iterator[Table]:
+    """One row a size."""
+    wallet = PublicWallet.of_key(Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32))
+    scripts = [wallet.script(WalletPath(0, index)) for index in range(ADDRESSES)]
+    terms, rows = Terms(wallet, 2_000, WalletPath(1, 0)), []
+    with tempfile.TemporaryDirectory() as folder:
+        for coins in COINS:
+            chain = PaperChain()
+            with closing(Book(Path(folder) / f"{coins}.sqlite3", wallet)) as book:
+                book.watch([ADDRESSES, 1_000])
+                _filled(book, chain, coins, scripts)
+                held = [one.coin for one in book.coins()]
+                balance = _ms(lambda book=book: book.totals())
+                choice = _ms(lambda held=held: pay(terms, held, [Payment(FRIEND, 500_000)]))
+
+                def one_more(book: Book = book, chain: PaperChain = chain) -> None:
+                    chain.mine([chain.tx([], [(scripts[7], 5)])])
+                    follow(book, chain, (0, 0), 0, lambda done, of: None)
+
+                rows.append((f"{coins:,}", balance, choice, _ms(one_more)))
+    yield Table(
+        name="wallet",
+        title=f"CPU of a wallet's answers over {ADDRESSES:,} addresses (medians, milliseconds)",
+        columns=("coins", "balance", "choosing coins", "one more block"),
+        rows=tuple(rows),
+        notes=(
+            "Bars: a balance below 100 ms, a payment chosen in less than 1 s, a block independent of the past.",
+        ),
+    )

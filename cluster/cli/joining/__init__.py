@@ -1,0 +1,1 @@
+"""`assent start` and `assent join`: from nothing to a first address."""

@@ -1,0 +1,113 @@
+"""One swap for one invoice: the one that is under way, or a provider's new offer; and how it stands."""
+
+from __future__ import annotations
+
+import time
+
+from cluster.cli.lightning import invoice as shown
+from cluster.cli.money.purse import Purse
+from cluster.errors import Refused, UsageError
+from cluster.holdings.provider import LEAST_BLOCKS, ask_provider
+from cluster.holdings.swaps import Offered
+from policy.profile.wording import sats
+from taproot import Invoice, script_to_address
+from taproot.invoices import NotProven
+
+__all__ = ["check_payable", "every_swap", "facts_of", "lines_of", "offer_for"]
+
+_LATE = 4_032
+"""So many blocks after its timeout an offer is still looked for; `assent swap show` always looks."""
+
+LEAST_S = 600
+"""A provider pays once the coins are in a block; nodes refuse an invoice that ends before that can be."""
+
+
+def every_swap(found: Purse) -> list[Offered]:
+    """All of a wallet, the oldest first; the chain is asked about those that have not ended."""
+
+    def is_open(one: Offered) -> bool:
+        is_offered = found.swaps.state(one) == "offered"
+        return bool(found.swaps.locked(one)) or (
+            is_offered and found.swaps.read_to(one) <= one.swap.timeout + _LATE
+        )
+
+    return [found.followed(one) if is_open(one) else one for one in found.swaps.all()]
+
+
+def check_payable(found: Purse, invoice: Invoice) -> None:
+    """Refused or UsageError, unless coins may be locked for it: a second lockup would be the provider's to take."""
+    for one in found.swaps.of(invoice):
+        state = found.swaps.state(found.followed(one))
+        if state != "offered":
+            raise Refused(
+                f"this invoice is {state} already (`assent swap show {one.id}`): to pay anew takes a new one"
+            )
+    if not invoice.amount_sats:
+        raise UsageError("this invoice names no amount: ask for one that does")
+    if invoice.expires_s <= time.time() + LEAST_S:
+        raise UsageError(
+            "this invoice has expired, or does within ten minutes: ask for one that lasts some hours"
+        )
+
+
+def offer_for(found: Purse, invoice: Invoice, provider: str) -> Offered:
+    """A proven offer, on the disk: that provider's earlier one, or a new one. Without a provider, the last is asked."""
+    check_payable(found, invoice)
+    found.online()
+    every_swap(found)  # the proof shows their receipts
+    provider, height = provider or found.swaps.last_provider(), found.book.height
+    if not provider:
+        raise UsageError("name who swaps coins for the invoice, once: `assent pay INVOICE --provider URL`")
+    for one in found.swaps.of(invoice):
+        if (one.provider, one.swap.invoice) == (
+            provider,
+            invoice,
+        ) and one.swap.timeout >= height + LEAST_BLOCKS:
+            return one
+    try:
+        swap, amount = ask_provider(provider, invoice, found.known.wallet.public, height)
+    except NotProven as wrong:
+        raise UsageError(str(wrong)) from None
+    kept = found.swaps.keep(swap, amount, provider, height)
+    if kept.swap != swap:
+        raise Refused(
+            f"another invoice has the same payment hash (`assent swap show {kept.id}`): ask for a new one"
+        )
+    return kept
+
+
+def facts_of(found: Purse, one: Offered) -> dict[str, object]:
+    """A swap, for scripts."""
+    address = script_to_address(one.script, found.known.wallet.public.network)
+    return {
+        "id": one.id,
+        "state": found.swaps.state(one),
+        **shown.facts_of(one.swap.invoice),
+        "provider": one.provider,
+        "address": address,
+        "lock_sats": one.sats,
+        "provider_fee_sats": one.sats - one.swap.invoice.amount_sats,
+        "uri": f"bitcoin:{address}?amount={one.sats // 10**8}.{one.sats % 10**8:08}"
+        if one.provider
+        else None,
+        "refund_height": one.swap.timeout,
+        "locked_sats": sum(found.swaps.locked(one).values()),
+        "preimage": one.preimage.hex() or None,
+    }
+
+
+def lines_of(found: Purse, one: Offered) -> list[str]:
+    """A swap, for people."""
+    facts, locked = facts_of(found, one), sum(found.swaps.locked(one).values())
+    lines = [
+        f"swap     {one.id}, {facts['state']}",
+        *shown.lines_of(one.swap.invoice),
+        f"fee      {sats(one.sats - one.swap.invoice.amount_sats)} for the provider",
+    ]
+    if facts["state"] == "offered" and one.provider:
+        lines += [f"lock     exactly {sats(one.sats)} at {facts['address']}", f"         {facts['uri']}"]
+    if locked or facts["state"] == "offered":
+        lines.append(
+            f"back     {sats(locked or one.sats)} from block {one.swap.timeout:_} on: assent swap refund {one.id}"
+        )
+    return [*lines, *([f"receipt  {one.preimage.hex()}"] if one.preimage else [])]

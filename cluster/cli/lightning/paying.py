@@ -1,0 +1,114 @@
+"""`assent pay INVOICE`: offer, proof, lockup, and the receipt or the way back; from wherever it stands."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from cluster.cli.clients import ClientCall
+from cluster.cli.lightning.offering import check_payable, facts_of, offer_for
+from cluster.cli.lightning.refunding import refunded
+from cluster.cli.money.choice import drafted
+from cluster.cli.money.purse import Purse
+from cluster.cli.money.settle import begin, carry, understood
+from cluster.cli.money.terms import terms_of
+from cluster.cli.money.trial import show
+from cluster.errors import PeerError, Refused, Waiting
+from cluster.holdings.payments import Begun, meant_by
+from cluster.holdings.swaps import Offered
+from policy.profile.spend_words import describe
+from taproot import Invoice, Payment
+from taproot.choose import Draft
+
+__all__ = ["InvoicePayment"]
+
+_LOOK_EVERY_S = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class InvoicePayment:
+    """One invoice at one wallet; `rate` gives sat/kvB, and `coins` are those that a person named."""
+
+    client: ClientCall
+    found: Purse
+    invoice: Invoice
+    rate: Callable[[], int]
+    provider: str = ""
+    coins: str = ""
+
+    def draft(self) -> Draft:
+        """The transaction that locks coins for a proven offer."""
+        found = self.found
+        one = offer_for(found, self.invoice, self.provider)
+        paid = [Payment(one.script, one.sats)]
+        return drafted(
+            found, terms_of(found, self.rate()), paid, self.coins, meant_by(self.invoice), everything=False
+        )
+
+    def try_out(self) -> None:
+        """Show what each node would say; only the offer is kept."""
+        show(self.client, self.found, self.draft(), "")
+
+    def pay(self, wait_s: float) -> None:
+        """Go on until the receipt is there, or this long.
+
+        Raises:
+            Waiting: the coins are locked, and the provider has not claimed them.
+            PeerError: the provider never paid, and the coins are on their way back.
+        """
+        end, found = time.monotonic() + wait_s, self.found
+        known = found.swaps.of(self.invoice)
+        if any(one.preimage for one in known):
+            check_payable(found, self.invoice)
+        under_way = [one for one in known if found.swaps.state(found.followed(one)) != "offered"]
+        one = under_way[0] if under_way else self._locked(wait_s)
+        self._check_same(one)
+        self.client.party.leave()
+        self.client.call.output.talk(f"swap {one.id}: the provider pays once the coins are in a block")
+        while not (one := found.followed(one)).preimage:
+            self._take_back(one, max(60, end - time.monotonic()))
+            if time.monotonic() >= end:
+                raise Waiting(
+                    f"swap {one.id}: no receipt yet; the same command goes on, and from block {one.swap.timeout:_} on "
+                    "it takes the coins back"
+                )
+            time.sleep(_LOOK_EVERY_S)
+            found.follow()
+        self.client.call.output.give(
+            facts_of(found, one), f"paid; the receipt (preimage): {one.preimage.hex()}"
+        )
+
+    def _locked(self, wait_s: float) -> Offered:
+        """The swap whose lockup is signed and sent."""
+        client, found, meant = self.client, self.found, meant_by(self.invoice)
+        begun: Begun = found.payments.open(meant) or begin(client, found, meant, self.draft())
+        subject = understood(client, found, begun.psbt, "")
+        [one] = found.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
+        self._check_same(one)
+        for line in describe(subject.spend):
+            client.call.output.talk(f"  {line}")
+        carry(client, found, begun, subject, wait_s)
+        return one
+
+    def _check_same(self, one: Offered) -> None:
+        if one.swap.invoice != self.invoice:
+            raise Refused(
+                f"another invoice has the same payment hash (`assent swap show {one.id}`): ask for a new one"
+            )
+
+    def _take_back(self, one: Offered, wait_s: float) -> None:
+        found = self.found
+        if found.swaps.state(one) == "refunded":
+            raise PeerError(
+                "the provider did not claim the coins, and they are back; to pay anew takes a new invoice"
+            )
+        if (
+            found.source is not None
+            and found.book.height >= one.swap.timeout
+            and (locked := found.swaps.locked(one))
+        ):
+            back = refunded(self.client, found, one, locked, self.rate, wait_s)
+            raise PeerError(
+                f"the provider did not claim the coins in time; they come back by {back.txid_hex}"
+            )

@@ -1,0 +1,1 @@
+"""What people do with money: see it, receive it, pay it."""

@@ -1,0 +1,66 @@
+"""A signed payment goes to the network; that needs no key."""
+
+from __future__ import annotations
+
+import time
+
+from chain.source import ChainFault, NotTaken, Seen
+from cluster.cli.money.purse import Purse
+from cluster.errors import ChainError, one_line
+from cluster.holdings.payments import ASKED_FOR_S, Begun, State
+
+__all__ = ["send", "send_signed"]
+
+
+def send_signed(found: Purse) -> None:
+    """Send what an interrupted command left signed within the day; an older one may have been paid otherwise."""
+    for begun in found.payments.unfinished():
+        is_recent = begun.made_s > time.time() - ASKED_FOR_S
+        if is_recent and found.source is not None and found.book.state(begun.txid) == "waiting":
+            try:
+                send(found, begun)
+            except ChainError as error:
+                found.call.output.talk(f"{begun.txid[::-1].hex()}: {error}")
+
+
+def send(found: Purse, begun: Begun) -> None:
+    """Give it to the network; once more, if that has had it before: nodes forget."""
+    raw, talk = found.book.raw(begun.txid), found.call.output.talk
+    assert raw is not None  # it was written down when it was signed
+    is_first = begun.state in {State.ASKED, State.SIGNED}
+    try:
+        source = found.online()
+        if is_first:
+            _check_invoices(found, raw)
+        source.send(raw)
+    except (ChainFault, ChainError) as fault:
+        found.follow()
+        if found.book.state(begun.txid) == "waiting":
+            if is_first:
+                raise _unsent(found, begun, fault) from None
+            talk(f"  sent before, and not again: {one_line(str(fault))}")
+        return
+    if not is_first:
+        return
+    talk(f"sent: {begun.txid[::-1].hex()}")
+    found.payments.move(begun.number, State.SENT)
+    replaced = found.payments.of(begun.replaces) if begun.replaces else None
+    if replaced is not None:
+        found.payments.move(replaced.number, State.REPLACED)
+
+
+def _check_invoices(found: Purse, raw: bytes) -> None:
+    """NotTaken for a lockup that comes too late: its coins would only wait for their refund."""
+    locked = [one for script, _ in Seen.read(raw).pays for one in found.swaps.at(script)]
+    if any(one.swap.invoice.expires_s <= time.time() for one in locked):
+        raise NotTaken("its invoice has expired since it was signed, so it is not sent")
+
+
+def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
+    """Why it was not sent; after a refusal it is given up, and the next try shares a coin with it."""
+    if not isinstance(fault, NotTaken):
+        return ChainError(f"signed, and not sent: {fault}; the same command sends it")
+    found.book.drop(begun.txid)
+    found.payments.move(begun.number, State.FAILED, str(fault))
+    stands = "what it was to replace stands" if begun.replaces else "nothing was paid"
+    return ChainError(f"{fault}; {stands}")

@@ -1,0 +1,60 @@
+"""On which terms a payment is made: its fee rate, where its change goes, and the least amount."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cluster.cli.money.purse import Purse
+from cluster.errors import UsageError
+from policy.profile.spend_words import HIGH_RATE
+from policy.profile.units import RATE, NotAQuantity
+from policy.profile.wording import rate as rate_words
+from policy.profile.wording import sats
+from taproot import CHANGE, Payment, WalletPath, least_sats
+from taproot.choose import Terms
+
+__all__ = ["check_dust", "rate_of", "terms_of"]
+
+_LEAST_RATE = 1_000
+"""Sat/kvB: what every node relays, and ready policies demand."""
+
+_HURRY = ((2, 150), (12, 100))
+"""Up to so many blocks of patience, the newest blocks' rate in percent; for more patience 75."""
+
+
+def check_dust(paid: Sequence[Payment]) -> None:
+    """Nodes pass on no smaller output, and some do not even say so."""
+    for one in paid:
+        if one.amount_sats < least_sats(one.script):
+            raise UsageError(
+                f"{sats(one.amount_sats)} is too little: the network takes {least_sats(one.script)}sat or more"
+            )
+
+
+def terms_of(found: Purse, rate_kvb: int, leaf: str = "") -> Terms:
+    """At this rate, with change to the next address; ChainError without a line: the coins may be gone."""
+    found.online()
+    public = found.known.wallet.public
+    try:
+        named = public.recovery(leaf) if leaf else None
+    except KeyError:
+        names = ", ".join(one.name for one in public.recovery_leaves) or "none"
+        raise UsageError(f"--leaf {leaf}: the wallet's recovery leaves: {names}") from None
+    return Terms(public, rate_kvb, WalletPath(CHANGE, found.next_change()), named)
+
+
+def rate_of(found: Purse, fee: str, within: int) -> int:
+    """The rate that was said (sat/kvB), or by what the newest blocks took."""
+    if fee:
+        try:
+            return RATE.parse(fee)
+        except NotAQuantity as wrong:
+            raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
+    percent = next((percent for blocks, percent in _HURRY if within <= blocks), 75)
+    rate = max(_LEAST_RATE, int(found.rate() * 10 * percent))
+    if rate > HIGH_RATE:
+        raise UsageError(
+            f"the newest blocks took {rate_words(rate)}: if you want to pay that, say so with --fee"
+        )
+    found.call.output.talk(f"  fee rate {rate_words(rate)}, by the newest blocks (--fee says another)")
+    return rate

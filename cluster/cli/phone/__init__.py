@@ -1,0 +1,1 @@
+"""What commands share about phones: the door's options, the page's files, the link."""

@@ -1,0 +1,19 @@
+"""The link that a phone opens."""
+
+from __future__ import annotations
+
+from cluster.errors import ConfigError
+from cluster.joining.door import DoorLink
+from cluster.joining.invitation import Invitation
+from cluster.process.door_config import DoorConfig
+
+__all__ = ["link_of"]
+
+
+def link_of(door: DoorConfig, invitation: Invitation | None, ticket: bytes = b"") -> str:
+    """What a phone opens; ConfigError when nobody said where the page is."""
+    if not door.page_url:
+        raise ConfigError(
+            "`door:` in config.yaml does not say where the page is: write `page: https://wallet.example/`"
+        )
+    return str(DoorLink(door.page_url, door.where, invitation, ticket))

@@ -1,0 +1,61 @@
+"""`assent regtest`: money that is worth nothing, for trying a wallet."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from cluster.cli.addresses import client_address
+from cluster.cli.call import Call, common
+from cluster.errors import ConfigError
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_private, write_private
+
+__all__ = ["regtest"]
+
+PORT = 7713
+"""After those of the coordinator and of its door."""
+
+
+@click.command()
+@common
+@click.option("--wallet", default="", help="Which wallet is paid (only needed if there are several).")
+@click.option(
+    "--port", type=click.IntRange(1, 65_535), default=PORT, show_default=True, help="On this machine only."
+)
+def regtest(call: Call, *, wallet: str, port: int) -> None:
+    """Run a private chain that pays this wallet, and puts each of its payments into a block, until Ctrl-C.
+
+    Blocks are judged by Bitcoin Core's own validation code. Use another terminal for `assent balance` and `assent pay`.
+    """
+    from cluster.demo.play import play
+
+    place = call.place("client")
+    if place.network != "regtest":
+        raise ConfigError(f"{place.path}: this wallet is on {place.network}, where coins come from others")
+    address, _ = client_address(place, wallet, new=False, index=None)
+    where = f"tcp://127.0.0.1:{port}"
+    _ask_there(place, where)
+
+    def ready(url: str) -> None:
+        call.output.talk("in another terminal: assent balance, and assent pay ADDRESS 0.001btc")
+        call.output.give({"chain": url, "address": address}, "")
+
+    play(_folder(place), port, address, call.output.talk, ready)
+
+
+def _folder(place: DataDir) -> Path:
+    return place.path / "chain-for-trying"
+
+
+def _ask_there(place: DataDir, where: str) -> None:
+    """Have the wallet ask this chain; ConfigError where its owner named another."""
+    line = f"chain: {{kind: electrum, url: '{where}'}}"
+    text = read_private(place.config_file).decode()
+    if line in text:
+        return
+    if read_config(place).chain:
+        raise ConfigError(f"{place.config_file}: `chain` names another chain; for this one write `{line}`")
+    write_private(place.config_file, f"{text.rstrip()}\n{line}\n".encode())

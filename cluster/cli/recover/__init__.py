@@ -1,0 +1,1 @@
+"""The commands that bring a node or a coordinator back from words, copies and stores."""

@@ -1,0 +1,212 @@
+"""The coordinator's part in a freeze: it passes it on to every node, and their receipts to whoever froze.
+
+In memory only, as whoever freezes says it again: the newest of each issuer and wallet while its letter is good, for
+nodes that were away, and the receipts for it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from cluster.letters.codec import BadLetter, Letter
+from cluster.letters.freezes import FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.letters.heads import BEATS_AT_ONCE
+from cluster.letters.kinds import (
+    Beats,
+    Busy,
+    ClockAsk,
+    ClockRelay,
+    ClockSaid,
+    HeadAsk,
+    HeadRelay,
+    HeadSaid,
+    Heartbeat,
+    Kind,
+    SignedLetter,
+    TrialRelay,
+    TrialSaid,
+)
+from cluster.letters.swaps import SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.machine.turn import Turn
+from cluster.requests.shelf import HasQuota
+from cluster.requests.tries import Tries
+from cluster.roster.roster import Roster
+
+MAX_KEPT = 8
+"""Of how many wallets one issuer's freeze is kept."""
+
+
+@dataclass(slots=True)
+class _Frozen:
+    """A freeze and the nodes' receipts for it, as they were signed."""
+
+    letter: Letter
+    freeze_id: bytes
+    receipts: dict[bytes, Letter] = field(default_factory=dict)
+
+
+class FreezeCarrier:
+    """Carries freezes to nodes, and receipts back."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._roster = roster
+        self._kept: dict[bytes, dict[bytes, _Frozen]] = {}
+
+    def carry(self, letter: Letter, turn: Turn) -> None:
+        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        body = letter.body
+        if isinstance(body, FreezeSaid):
+            self._said(letter, body, turn)
+        elif isinstance(body, FreezeReceipt) and self._roster.role_of(body.issuer) in {"node", "person"}:
+            self._received(letter, body, turn)
+        else:
+            raise BadLetter("freeze-stranger", "a receipt for nobody of this cluster")
+
+    def greeted(self, node: bytes, turn: Turn) -> None:
+        """A node started, or came back: it hears of every freeze that is still good."""
+        for mine in self._kept.values():
+            for frozen in mine.values():
+                if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
+                    self._relay(frozen.letter, node, turn)
+
+    def _said(self, letter: Letter, said: FreezeSaid, turn: Turn) -> None:
+        issuer, wallet_id = letter.header.sender, letter.header.wallet_id
+        mine = self._kept.setdefault(issuer, {})
+        old = mine.pop(wallet_id, None)
+        same = old is not None and old.freeze_id == said.freeze_id
+        frozen = mine[wallet_id] = _Frozen(letter, said.freeze_id, old.receipts if old and same else {})
+        while len(mine) > MAX_KEPT:
+            mine.pop(next(iter(mine)))
+        for node in self._roster.nodes:
+            if node.identity != issuer and node.identity not in frozen.receipts:
+                self._relay(letter, node.identity, turn)
+        for receipt in frozen.receipts.values():
+            self._relay(receipt, issuer, turn)
+
+    def _received(self, letter: Letter, receipt: FreezeReceipt, turn: Turn) -> None:
+        frozen = self._kept.get(receipt.issuer, {}).get(letter.header.wallet_id)
+        if frozen is not None and frozen.freeze_id == receipt.freeze_id:
+            frozen.receipts[letter.header.sender] = letter
+        self._relay(letter, receipt.issuer, turn)
+
+    def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
+        if addressee == letter.header.sender:
+            return
+        relay = FreezeRelay(int(letter.header.kind), letter.signed)
+        turn.tell(Kind.FREEZE_RELAY, addressee, relay, wallet_id=letter.header.wallet_id)
+
+
+LIVES_KEPT = 4
+"""Of how many boot ids of one node the newest heartbeat is kept: two that live at once must both be seen."""
+
+
+class HeadCarrier:
+    """Keeps each node's newest heartbeats, and gives a node that speaks those of the others, a few letters at most."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._nodes = tuple(entry.identity for entry in roster.nodes)
+        self._newest: dict[bytes, dict[bytes, SignedLetter]] = {}
+        self._given: dict[bytes, set[bytes]] = {}
+
+    def newest(self, node: bytes) -> SignedLetter | None:
+        """A node's newest heartbeat, if there was one."""
+        return next(reversed(self._newest.get(node, {}).values()), None)
+
+    def _beat(self, letter: Letter, turn: Turn) -> None:
+        """Keep a heartbeat, and answer it with those that its sender has not been given."""
+        node = letter.header.sender
+        kept = self._newest.setdefault(node, {})
+        kept.pop(letter.header.boot_id, None)
+        kept[letter.header.boot_id] = letter.signed
+        if len(kept) > LIVES_KEPT:
+            kept.pop(next(iter(kept)))
+        others = [signed for other in self._nodes if other != node for signed in self._beats(other)]
+        given = self._given.get(node, set())
+        due = [signed for signed in others if signed.signature not in given]
+        for start in range(0, len(due), BEATS_AT_ONCE):
+            turn.tell(Kind.BEATS, node, Beats(tuple(due[start : start + BEATS_AT_ONCE])))
+        self._given[node] = {signed.signature for signed in others}
+
+    def _beats(self, node: bytes) -> list[SignedLetter]:
+        return list(self._newest.get(node, {}).values())
+
+    def carry(self, letter: Letter, turn: Turn) -> None:
+        """Keep a heartbeat; pass a question for heads on to every other node, and an answer to whoever asked."""
+        body = letter.body
+        if isinstance(body, Heartbeat):
+            self._beat(letter, turn)
+            return
+        if isinstance(body, HeadAsk):
+            addressees = [node for node in self._nodes if node != letter.header.sender]
+        elif isinstance(body, HeadSaid) and body.asker in self._nodes:
+            addressees = [body.asker]
+        else:
+            raise BadLetter("head-stranger", "no node of this cluster asked")
+        relay = HeadRelay(int(letter.header.kind), letter.signed)
+        for node in addressees:
+            turn.tell(Kind.HEAD_RELAY, node, relay)
+
+
+class ClockCarrier:
+    """Carries a node's question to every other node, and an answer to whoever asked."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._nodes = tuple(entry.identity for entry in roster.nodes)
+
+    def carry(self, letter: Letter, turn: Turn) -> None:
+        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        body = letter.body
+        if isinstance(body, ClockAsk):
+            addressees = [node for node in self._nodes if node != letter.header.sender]
+        elif isinstance(body, ClockSaid) and body.asker in self._nodes:
+            addressees = [body.asker]
+        else:
+            raise BadLetter("clock-stranger", "no node of this cluster asked for the time")
+        relay = ClockRelay(int(letter.header.kind), letter.signed)
+        for node in addressees:
+            turn.tell(Kind.CLOCK_RELAY, node, relay)
+
+
+class TrialCarrier:
+    """Carries a client's trial to every node, and what a node says of it to whoever asked.
+
+    Each may be as large as a request, and goes to all: so a client has no more of them than a node would answer.
+    """
+
+    def __init__(self, roster: Roster, shelf: HasQuota) -> None:
+        self._roster = roster
+        self._tries = Tries(shelf)
+
+    def carry(self, letter: Letter, turn: Turn) -> None:
+        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        header, body = letter.header, letter.body
+        addressees = [node.identity for node in self._roster.nodes]
+        if isinstance(body, TrialSaid):
+            if self._roster.client(body.client) is None:
+                raise BadLetter("trial-stranger", "no client of this cluster asked")
+            addressees = [body.client]
+        elif not self._tries.one_more(header.sender, turn.now.wall_ms):
+            turn.reply(letter, Kind.BUSY, Busy(60_000))
+            return
+        for one in addressees:
+            relay = TrialRelay(letter.signed)
+            turn.tell_of(header, Kind.TRIAL_RELAY, one, relay)
+
+
+class SwapCarrier:
+    """Carries a client's question for swaps to the node that it names, and the answer back."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._roster = roster
+
+    def carry(self, letter: Letter, turn: Turn) -> None:
+        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        header, body = letter.header, letter.body
+        if isinstance(body, SwapsAsk) and self._roster.node(body.node) is not None:
+            to = body.node
+        elif isinstance(body, SwapsSaid) and self._roster.client(body.client) is not None:
+            to = body.client
+        else:
+            raise BadLetter("swaps-stranger", "it is for nobody of this cluster")
+        relay = SwapsRelay(letter.signed)
+        turn.tell_of(header, Kind.SWAPS_RELAY, to, relay)

@@ -1,0 +1,108 @@
+"""What the coordinator says of requests: to clients how they stand, to nodes again what they have not answered."""
+
+from __future__ import annotations
+
+from cluster.coordinator.job import Job, State
+from cluster.coordinator.jobs import JobTrace
+from cluster.coordinator.presence import Presence
+from cluster.letters.codec import Letter
+from cluster.letters.kinds import (
+    NO_ID,
+    Final,
+    Header,
+    Kind,
+    NodeStatus,
+    NonceRequest,
+    Order,
+    PartlySigned,
+    Propose,
+    Status,
+)
+from cluster.letters.states import Told
+from cluster.machine.step import Now
+from cluster.machine.turn import Turn
+from cluster.requests.approvals import NONCE_LIFE_MS
+from cluster.wallets.charter import Charter
+
+REPEAT_MS = 2_000
+"""How long to wait before saying a thing again to a party that has not answered."""
+
+
+class Telling:
+    """The coordinator's voice in signing."""
+
+    def __init__(self, presence: Presence) -> None:
+        self._presence = presence
+
+    def tell_client(self, job: Job, client: bytes, turn: Turn) -> None:
+        """Say to the client how its request stands: the final transaction, or every node's newest verdict."""
+        job.untold = False
+        if job.final is not None:
+            turn.tell_of(job, Kind.FINAL, client, job.final)
+            return
+        if job.state == State.COSIGNING:
+            turn.tell_of(job, Kind.PARTLY_SIGNED, client, PartlySigned(job.parts))
+            return
+        nodes = tuple(
+            NodeStatus(
+                member.identity,
+                self.reach(job, member.identity, turn.now),
+                job.verdicts[member.identity][1] if member.identity in job.verdicts else None,
+                beat=self._presence.wrong_clock(member.identity),
+            )
+            for member in job.subject.wallet.charter.members
+        )
+        turn.tell_of(job, Kind.STATUS, client, Status(job.state_now(turn.now), job.codes, nodes))
+
+    def tell_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:
+        """Say to the client how its request ended."""
+        body: Final | Status
+        if trace.final is not None:
+            kind, body = Kind.FINAL, trace.final
+        else:
+            nodes = tuple(
+                NodeStatus(member.identity, self._presence_of(member.identity, turn.now), None)
+                for member in charter.members
+            )
+            kind, body = Kind.STATUS, Status(trace.state, trace.codes, nodes)
+        turn.tell_of(trace, kind, trace.client, body)
+
+    @staticmethod
+    def propose(letter: Letter, node: bytes, turn: Turn) -> None:
+        """Say to a node, for the first time, that a client asks this."""
+        header = letter.header
+        turn.tell_of(header, Kind.PROPOSE, node, Propose(letter.signed), life_ms=NONCE_LIFE_MS)
+
+    def reject(self, header: Header, code: str, turn: Turn) -> None:
+        """Say to a client that its request is none."""
+        turn.tell_of(header, Kind.STATUS, header.sender, Status(Told.REJECTED, (code,), ()))
+
+    def reach(self, job: Job, node: bytes, now: Now) -> str:
+        """How a node stands with a request, in one word."""
+        if node in job.culprits:
+            return "misbehaved"
+        if node in job.stalled and not self._presence.mismatched(node):
+            return "unreachable"
+        return "not-asked" if node in job.spared else self._presence_of(node, now)
+
+    def _presence_of(self, node: bytes, now: Now) -> str:
+        if self._presence.mismatched(node):
+            return "version-mismatch"
+        return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"
+
+    def say_again(
+        self,
+        kind: Kind,
+        node: bytes,
+        body: Propose | NonceRequest | Order,
+        job: Job,
+        turn: Turn,
+        *,
+        session_id: bytes = NO_ID,
+    ) -> None:
+        """Say it, unless it was said to this node less than REPEAT_MS ago (an order: this very order)."""
+        last = job.said_at_ms.get((kind, node + session_id))
+        if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
+            return
+        job.said_at_ms[(kind, node + session_id)] = turn.now.monotonic_ms
+        turn.tell_of(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)

@@ -1,0 +1,291 @@
+"""A person's own device: it looks at what is open, reads each request itself, and says yes or no under its own key.
+
+A pure machine like the others, which dials the coordinators as a client does and believes of the answers only what
+it can check: a wallet with its recovery data and every member's acknowledgement, a request with its client's
+signature and its id computed anew from the PSBT, verdicts and receipts with their node's signature. It reads at one
+coordinator, and what it says it says to all. That is in `remember` of the same Step, so that a later word is newer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Unpack
+
+from cluster.devices.client_views import check_versions
+from cluster.devices.device import REPEAT_MS, Device, Enrolled
+from cluster.devices.person_book import PersonBook
+from cluster.devices.person_changes import ChangesSeen
+from cluster.devices.person_freezes import FreezesSaid, FreezeView
+from cluster.devices.person_requests import RequestView
+from cluster.letters.codec import (
+    BadLetter,
+    Letter,
+    decode,
+    encode,
+    open_inner,
+)
+from cluster.letters.kinds import (
+    NO_ID,
+    Busy,
+    ChangeList,
+    FreezeRelay,
+    Hello,
+    Kind,
+    OpenList,
+    OpenRequest,
+    PersonSays,
+    PolicyRelay,
+    Propose,
+    SignedLetter,
+    Status,
+    WalletShown,
+)
+from cluster.letters.states import Told
+from cluster.machine.step import Now, Outgoing, Step
+from cluster.machine.turn import Turn
+from cluster.records.chain import Body
+from cluster.records.journal import PersonSaidKept, RequestKept, WalletComplete, WalletKept
+from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
+from cluster.requests.policy_changes import ReadTexts
+from cluster.requests.subject import BadRequest, understand
+from cluster.roster.roster import RosterError
+from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.wallet import Wallet, known_keys, read_wallet
+
+MAX_FETCHED = 8
+"""How many letters are asked for at once: each may have half a megabyte."""
+
+MAX_INDEX = 100_000
+"""As far as the coordinator is believed about the addresses that are used; each of them is derived here."""
+
+
+class Person(Device):
+    """One person's device, over the records of its earlier runs: it looks at what one coordinator shows at a time."""
+
+    def __init__(self, *, book: PersonBook, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
+        """Go on from what its records say (`PersonBook.of`)."""
+        super().__init__(**enrolled)
+        self.book = book
+        self.wallets = dict(book.wallets)  # as a coordinator shows them, with the addresses that are used
+        self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
+        self.listed: tuple[OpenRequest, ...] | None = None
+        self.has_listed = False
+        self._named: tuple[bytes, ...] = ()
+        self.views: dict[bytes, RequestView] = {}
+        self.unread: dict[bytes, str] = {}
+        self.wanted: set[bytes] | None = None
+        self._ahead_ms: dict[bytes, int] = {}
+        self.changes = ChangesSeen(self.roster, self._mouth.public, self._turning, read_texts, book.answers)
+        self.freezes = FreezesSaid(self.roster, self._mouth.public, self._turning)
+
+    def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
+        """Ask anew what is open, and from here on read only these requests of it; None for all."""
+        self.wanted = None if wanted is None else set(wanted)
+        self.listed = None
+        self.unread.clear()
+        self._asked_ms.clear()
+        turn = self._turn(now, entropy)
+        self._fetch(turn)
+        return self._end(turn)
+
+    def says(self, request_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+        """Sign a yes or no to a request that was read here; ValueError when it can no longer be answered."""
+        view = self.views[request_id]
+        if self.clock_differs_ms > 0:
+            # No node would take it, and what was said once is never followed by anything older.
+            raise ValueError("this machine's clock is ahead of the coordinators': set it right")
+        turn = self._turn(now, entropy)
+        spend_id, wallet_id = view.subject.spend_id, view.subject.wallet.wallet_id
+        said_at_ms = max(now.wall_ms, self.book.said_ms.get(spend_id, 0) + 1)
+        until_ms = min(view.expires_at_ms, said_at_ms + PERSON_LIFE_MS)
+        if until_ms <= said_at_ms:
+            raise ValueError("the request has expired")
+        body = PersonSays(spend_id, yes, said_at_ms)
+        signed = self._mouth.say(
+            Kind.PERSON_SAYS,
+            self.coordinator,
+            body,
+            wallet_id=wallet_id,
+            request_id=request_id,
+            expires_at_ms=until_ms,
+        )
+        view.says(signed, body, len(self._turning.all))
+        if yes and spend_id not in self.book.approved:
+            # Whole, so that a spend of the same coins can be shown as one that replaces it.
+            turn.note(RequestKept(now.wall_ms, view.letter.signed), wallet_id)
+        turn.note(PersonSaidKept(now.wall_ms, signed, 0), wallet_id)
+        self._said_at_ms = None
+        return self._end(turn)
+
+    def look_at_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
+        """Ask anew which changes of policies were announced, and read only these of them; None for all."""
+        turn = self._turn(now, entropy)
+        self.changes.look(wanted, turn)
+        return self._end(turn)
+
+    def says_of_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+        """Agree to a change that was read here, or cancel it; ValueError when it is not theirs to say, or too late."""
+        turn = self._turn(now, entropy)
+        self.changes.says(change_id, yes, turn)
+        return self._end(turn)
+
+    def freeze(self, wallet: Wallet, wanted_ms: int, now: Now, entropy: bytes) -> tuple[FreezeView, Step]:
+        """Freeze a wallet at every node, for so long; what comes of it is in the view."""
+        turn = self._turn(now, entropy)
+        return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
+
+    @property
+    def has_looked(self) -> bool:
+        """Whether everything that is listed, or is wanted of it, was read, or was found to be unreadable."""
+        return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
+
+    @property
+    def clock_differs_ms(self) -> int:
+        """How far ahead of the coordinators this machine's clock is, by the nearest of theirs: one may lie."""
+        return min(self._ahead_ms.values(), key=abs, default=0)
+
+    def speak_to(self, coordinator: bytes, now: Now, entropy: bytes) -> Step:
+        """Look at what this coordinator shows from here on; another may hide what is open."""
+        self._turning.turn_to(coordinator, now.monotonic_ms)
+        turn = self._turn(now, entropy)
+        self._turn_away(turn)
+        return self._end(turn)
+
+    # Inside.
+
+    def _apply(self, entry: Body, wallet_id: bytes) -> None:
+        self.book.apply(entry, wallet_id)
+
+    def _turned(self) -> None:
+        self._asked_ms.clear()
+
+    def _repeat(self, turn: Turn) -> list[Outgoing]:
+        """Ask for what is missing, and how those stand that something was said of; again goes what no node has."""
+        self._fetch(turn)
+        self.changes.ask(turn)
+        self.freezes.ask(turn)
+        again = []
+        for request_id, view in self.views.items():
+            if view.said is None or view.over:
+                continue
+            for coordinator in self._turning.all:
+                wallet_id = view.subject.wallet.wallet_id
+                self._query("state", turn, coordinator, wallet_id=wallet_id, request_id=request_id)
+                if not view.kept_by():
+                    again.append(Outgoing(coordinator, view.said.letter, view.said.signature))
+        return again
+
+    def _fetch(self, turn: Turn) -> None:
+        """Ask for the list, or for what of it is missing; each again after a while, and only so many at once."""
+        wanted: list[tuple[str, bytes, bytes]] = [("wallet", one, NO_ID) for one in self._missing_wallets()]
+        wanted += [("request", entry.wallet_id, entry.request_id) for entry in self._missing_requests()]
+        if self.listed is None:
+            wanted = [("open", NO_ID, NO_ID)]
+        for want, wallet_id, request_id in wanted[:MAX_FETCHED]:
+            asked_ms = self._asked_ms.get((want, wallet_id, request_id))
+            if asked_ms is None or turn.now.monotonic_ms - asked_ms >= REPEAT_MS:
+                self._asked_ms[want, wallet_id, request_id] = turn.now.monotonic_ms
+                self._query(want, turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
+
+    def _missing_wallets(self) -> list[bytes]:
+        return [one for one in self._named if one not in self.wallets and one not in self.unread]
+
+    def _missing_requests(self) -> list[OpenRequest]:
+        return [
+            entry
+            for entry in self.listed or ()
+            if entry.request_id not in self.views
+            and entry.request_id not in self.unread
+            and (self.wanted is None or entry.request_id in self.wanted)
+        ]
+
+    def _handle(self, letter: Letter, turn: Turn) -> None:
+        request_id, sender = letter.header.request_id, letter.header.sender
+        match letter.body:
+            case Hello() as hello:
+                ahead_ms = turn.now.wall_ms - hello.clock_ms
+                self._ahead_ms[sender] = ahead_ms if abs(ahead_ms) > CLOCK_SKEW_MS else 0
+                check_versions(hello)
+            case Status() as status if request_id in self.views:
+                about = (self._mouth.public, self.roster.cluster_id)
+                self.views[request_id].hear(status, sender, turn.now.wall_ms, *about)
+            case FreezeRelay() as relay:
+                self.freezes.hear(relay)
+            case PolicyRelay() as relay:
+                self.changes.hear(relay, turn.now.wall_ms)
+            case _ if sender != self.coordinator:
+                pass  # what there is to be read is the word of the one that is looked at
+            case OpenList() as found:
+                self.listed, self._named, self.has_listed = found.requests, found.wallets, True
+            case WalletShown() as shown:
+                self._wallet(letter.header.wallet_id, shown, turn)
+            case Propose(request=request):
+                self._request(request_id, request)
+            case ChangeList() as found:
+                self.changes.hear_list(found)
+            case Status(state=Told.REJECTED, codes=codes) if self.changes.asked_for(request_id):
+                self.changes.hear_unknown(request_id, next(iter(codes), "rejected"))
+            case Status() as status:
+                if status.state == Told.REJECTED and request_id in {e.request_id for e in self.listed or ()}:
+                    self.unread[request_id] = next(iter(status.codes), "rejected")
+            case Busy():
+                self.trouble = "the coordinator is busy; what was asked is repeated"
+            case _:
+                raise BadLetter("letter-kind", f"a person has no use for a {letter.header.kind.name}")
+        self._fetch(turn)
+        self.changes.ask(turn)
+
+    def _wallet(self, wallet_id: bytes, shown: WalletShown, turn: Turn) -> None:
+        """A wallet counts with every member's acknowledgement; what was kept of it once is never replaced."""
+        known = self.wallets.get(wallet_id)
+        if known is None:
+            try:
+                charter = decode(shown.charter, Charter)
+                check_charter(charter, self.roster)
+                if not self.wallets.keys() >= self._coming(charter):
+                    return  # asked for again once those are here that its leaves name
+                wallet = read_wallet(charter, shown.recovery_data, known_keys(self.wallets))
+            except (ValueError, RosterError, KeygenTrouble):
+                raise self._unreadable(wallet_id, "wallet-invalid") from None
+            if wallet.wallet_id != wallet_id or not wallet.acknowledged(shown.acks):
+                raise self._unreadable(wallet_id, "wallet-acks")
+            at_ms = turn.now.wall_ms
+            turn.note(WalletKept(at_ms, shown.charter, shown.recovery_data), wallet_id)
+            turn.note(WalletComplete(at_ms, shown.acks), wallet_id)
+            known = self.book.wallets[wallet_id]
+        elif encode(known.charter) != shown.charter:
+            raise BadLetter("wallet-changed", "another charter under the id of a wallet that is known here")
+        used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
+        self.wallets[wallet_id] = known.having_used(*used)
+
+    def _coming(self, charter: Charter) -> set[bytes]:
+        """Those of the wallets that its leaves name which may still be shown."""
+        return {one for one in charter.named_wallets if one in self._named and one not in self.unread}
+
+    def _unreadable(self, what: bytes, code: str) -> BadLetter:
+        self.unread[what] = code
+        return BadLetter(code, "it proves nothing, and is left out")
+
+    def _request(self, request_id: bytes, request: SignedLetter) -> None:
+        """A client's own letter, read as a node reads it."""
+        inner = open_inner(request, Kind.REQUEST)
+        header = inner.header
+        if header.request_id != request_id:
+            raise BadLetter("request-id", "it is not the request that was asked for")
+        # A node may ask for a rescue; that it is one, each node looks into itself.
+        asks = self.roster.role_of(header.sender) in {"client", "node"}
+        if not asks or header.cluster_id != self.roster.cluster_id:
+            raise self._unreadable(request_id, "request-stranger")
+        wallet = self.wallets.get(header.wallet_id)
+        if wallet is None:
+            if header.wallet_id in self._named and header.wallet_id not in self.unread:
+                return  # asked for again once the wallet is here
+            raise self._unreadable(request_id, "request-wallet")
+        try:
+            subject = understand(wallet, inner)
+        except BadRequest as bad:
+            raise self._unreadable(request_id, bad.code) from None
+        if request_id not in self.views:
+            state = next((e.state for e in self.listed or () if e.request_id == request_id), "open")
+            self.views[request_id] = RequestView(subject, inner, state)

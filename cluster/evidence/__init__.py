@@ -1,0 +1,1 @@
+"""Letters that convict their sender, before anybody and offline."""

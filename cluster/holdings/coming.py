@@ -1,0 +1,52 @@
+"""Payments to a wallet that a Bitcoin node announces. They are shown and never booked: only a block proves one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from chain.announced import Announcements
+from chain.source import ChainFault
+from cluster.errors import ConfigError
+from cluster.holdings.book import Book
+from cluster.holdings.places import ChainPlace, NodePlace
+from cluster.holdings.reach import nodes_of
+
+
+class Coming:
+    """Listens for one wallet, and dials again after a fault; `trouble` says why nothing is heard."""
+
+    def __init__(self, book: Book, places: Sequence[ChainPlace]) -> None:
+        """ConfigError where only servers are named."""
+        if places and not any(isinstance(one, NodePlace) for one in places):
+            raise ConfigError(
+                "only a Bitcoin node announces payments: add its HOST:PORT to `chain` in config.yaml"
+            )
+        self._book, self._places = book, places
+        self._line: Announcements | None = None
+        self.trouble = ""
+
+    def events(self) -> list[dict[str, object]]:
+        """Each coin that was announced since the last call."""
+        found: list[dict[str, object]] = []
+        network, query = self._book.wallet.network, "SELECT place FROM script WHERE script = ? AND branch = 0"
+        try:
+            self._line = self._line or Announcements(network, nodes_of(network, self._places))
+            for seen in self._line.heard():
+                txid = seen.txid[::-1].hex()
+                found += [
+                    {"event": "announced", "index": vout, "address_index": place, "sats": sats, "txid": txid}
+                    for vout, (script, sats) in enumerate(seen.pays)
+                    for (place,) in self._book.rows(query, script)
+                    if self._book.state(seen.txid) != "confirmed"
+                ]
+            self.trouble = ""
+        except ChainFault as fault:
+            self.close()
+            self.trouble = str(fault)
+        return found
+
+    def close(self) -> None:
+        """Hang up; harmless twice."""
+        if self._line is not None:
+            self._line.close()
+            self._line = None

@@ -1,0 +1,37 @@
+"""The public part of a party, made from its seed."""
+
+from __future__ import annotations
+
+from cluster.keys.seed import Seed
+from cluster.roster.public_part import HOST_KEYS, PublicPart
+from cluster.roster.roster import ROSTER_VERSION
+
+__all__ = ["part_of"]
+
+
+def part_of(
+    seed: Seed,
+    role: str,
+    name: str,
+    network: str,
+    *,
+    roles: tuple[str, ...] = (),
+    listen: str = "",
+    person: str = "",
+) -> PublicPart:
+    """The public part of a party with this seed; `roles` are a node's one or a person's, `person` a client's."""
+    keys = seed.keys(network)
+    indexes = range(HOST_KEYS if role == "node" else 0)
+    return PublicPart(
+        version=ROSTER_VERSION,
+        network=network,
+        role=role,  # type: ignore[arg-type]  # the callers know exactly these
+        name=name,
+        identity=keys.identity().public,
+        transport=keys.transport().public,
+        host_pubkeys=tuple(keys.host_key(i).point().to_bytes() for i in indexes),
+        signing_pubkeys=tuple(keys.musig2_key(i).point().to_bytes() for i in indexes),
+        roles=roles or ((name,) if role == "node" else ()),
+        endpoint=listen,
+        person=person,
+    )

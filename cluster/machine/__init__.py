@@ -1,0 +1,1 @@
+"""What every machine is made of: one event in, one `Step` out."""

@@ -1,0 +1,22 @@
+"""What the owner says of grants: a new one, or the end of one."""
+
+from __future__ import annotations
+
+from cluster.judge.grants import Grants
+from cluster.machine.turn import Turn
+from cluster.node.keygen import KeygenDesk
+from cluster.node.owner_words import GrantEnded, GrantGiven
+from cluster.records.journal import GrantKept, GrantRevoked
+
+
+def heed_grant(said: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenDesk, turn: Turn) -> None:
+    """Take a grant or end one; ValueError for one that makes no sense. What is open is to be judged again."""
+    now_ms = turn.now.wall_ms
+    entry: GrantKept | GrantRevoked
+    if isinstance(said, GrantGiven):
+        wallet_id = grants.check_new(said.grant, said.signature, keygen.roles_of, now_ms).wallet_id
+        entry = GrantKept(now_ms, said.grant, said.signature)
+    else:
+        wallet_id = grants.find(said.grant_id).wallet_id
+        entry = GrantRevoked(now_ms, said.grant_id)
+    turn.note(entry, wallet_id)

@@ -1,0 +1,365 @@
+"""How a node takes part in making a key: the owner's yes, the ChillDKG steps, the copy, the last word.
+
+Once message 2 is on disk the node is undecided: it repeats the stored bytes and finishes only from the certificate
+or the recovery data, never by running a step again. What it found wrong in a session it says again too: a step that
+failed cannot be taken twice, and on a slow line the coordinator asks twice.
+"""
+
+from __future__ import annotations
+
+from cluster.letters.codec import BadLetter, Letter, open_inner
+from cluster.letters.hello import MAX_GREETED
+from cluster.letters.kinds import (
+    NO_ID,
+    KeygenCertificate,
+    KeygenConsent,
+    KeygenFault,
+    KeygenFinal,
+    KeygenMessage,
+    KeygenPropose,
+    KeygenRequest,
+    KeygenStart,
+    Kind,
+    RecoveryAck,
+    SignedLetter,
+)
+from cluster.machine.step import Question
+from cluster.machine.turn import Turn
+from cluster.node.plans import SIGNED, Plan, Plans, Stage
+from cluster.node.vault import Vault
+from cluster.records.chain import Body
+from cluster.records.journal import (
+    CharterAnswered,
+    CharterKept,
+    CopyConfirmed,
+    KeygenFailed,
+    KeygenSecond,
+    WalletComplete,
+    WalletKept,
+)
+from cluster.requests.approvals import consent_fault
+from cluster.roster.roster import Roster, digest
+from cluster.wallets.charter_words import charter_lines, participant_names
+from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.wallet import Wallet, known_keys
+from taproot import check_own_descriptor
+
+
+class KeygenDesk:
+    """The keygen half of a node; it owns the wallets that exist."""
+
+    def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault) -> None:
+        self._roster = roster
+        self._me = me
+        self._boot_id = boot_id
+        self._vault = vault
+        self._plans = Plans(roster, me, vault)
+        self.plans = self._plans.all
+        self.wallets = self._plans.wallets
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        self._plans.apply(entry, wallet_id)
+
+    # What the coordinator brings.
+
+    def receive(self, letter: Letter, turn: Turn) -> None:
+        """Handle one keygen letter from a coordinator; raises BadLetter when it makes no sense."""
+        match letter.body:
+            case KeygenPropose(request=request):
+                self._propose(letter, request, turn)
+            case KeygenStart(consents=consents):
+                self._start(letter, consents, turn)
+            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_COORDINATOR1:
+                self._second(letter, message, turn)
+            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_INVESTIGATION:
+                self._investigate(letter, message, turn)
+            case KeygenCertificate():
+                self._certificate(letter, letter.body, turn)
+            case KeygenFault(code=code):
+                self._called_off(letter, code, turn)
+            case KeygenFinal():
+                self._final(letter, letter.body, turn)
+            case _:
+                raise BadLetter("letter-kind", f"a node has no use for a {letter.header.kind.name}")
+
+    def _propose(self, letter: Letter, request: SignedLetter, turn: Turn) -> None:
+        inner = open_inner(request, Kind.KEYGEN_REQUEST)
+        if self._roster.client(inner.header.sender) is None:
+            raise BadLetter("keygen-stranger", "the proposal is not from an enrolled client")
+        if inner.header.cluster_id != self._roster.cluster_id:
+            raise BadLetter("letter-cluster", "the proposal is about another cluster")
+        assert isinstance(inner.body, KeygenRequest)
+        exact = inner.body.charter
+        subject = digest(exact)
+        plan = self.plans.get(subject)
+        if plan is None:
+            if inner.header.expires_at_ms < turn.now.wall_ms:
+                self._fault(letter, "keygen-expired", (), turn)  # late is nobody's fault
+                return
+            try:
+                charter = self._plans.consider(exact, turn.now.wall_ms)
+            except BadLetter as bad:
+                self._fault(letter, bad.code, (), turn)  # else the client would wait for this owner in vain
+                raise
+            turn.note(CharterKept(turn.now.wall_ms, request, exact), charter.wallet_id)
+            plan = self.plans[subject]
+            turn.ask(self.question(plan))
+        self._repeat(plan, letter.header.sender, turn)
+
+    def _repeat(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
+        """Say again whatever this stage has to say."""
+        if plan.stage in {Stage.AGREED, Stage.RUNNING}:
+            self._say(
+                Kind.KEYGEN_CONSENT,
+                KeygenConsent(plan.digest),
+                plan,
+                coordinator,
+                turn,
+                session=False,
+                life_ms=plan_life(plan, turn),
+            )
+        elif plan.stage is Stage.UNDECIDED:
+            self._say(Kind.KEYGEN_MESSAGE2, KeygenMessage(plan.message2), plan, coordinator, turn)
+        elif plan.stage in {Stage.COPIED, Stage.COMPLETE}:
+            self._say(Kind.RECOVERY_ACK, RecoveryAck(plan.ack), plan, coordinator, turn)
+        elif plan.stage in {Stage.DECLINED, Stage.FAILED}:
+            fault = plan.fault or KeygenFault(plan.code or "keygen-declined", ())
+            self._say(Kind.KEYGEN_FAULT, fault, plan, coordinator, turn)
+
+    def _start(self, letter: Letter, consents: tuple[SignedLetter, ...], turn: Turn) -> None:
+        plan = self._plans.of(letter)
+        session_id = letter.header.session_id
+        if plan.stage not in {Stage.AGREED, Stage.RUNNING}:
+            self._repeat(plan, letter.header.sender, turn)
+            return
+        fault = consent_fault(consents, plan.charter, plan.digest, turn.now.wall_ms)
+        if fault is not None:
+            raise BadLetter("keygen-consent", fault)
+        mine = open_inner(consents[self._index(plan)], Kind.KEYGEN_CONSENT)
+        if mine.header.boot_id != self._boot_id:
+            self._repeat(plan, letter.header.sender, turn)
+            return
+        if session_id == NO_ID:
+            raise BadLetter("keygen-session", "it names no session")
+        if plan.session_id != session_id:
+            try:
+                plan.message1 = self._vault.keygen_start(
+                    plan.charter, session_id, turn.random(), known_keys(self.wallets)
+                )
+            except KeygenTrouble as trouble:
+                self._fail(letter, plan, trouble, turn)
+                return
+            plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
+        self._say(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, letter.header.sender, turn)
+
+    def _second(self, letter: Letter, message: bytes, turn: Turn) -> None:
+        plan = self._plans.of(letter)
+        coordinator = letter.header.sender
+        if plan.stage is Stage.UNDECIDED and plan.session_id == letter.header.session_id:
+            self._repeat(plan, coordinator, turn)
+            return
+        if plan.fault is not None and plan.session_id == letter.header.session_id:
+            turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+            return
+        if plan.stage is not Stage.RUNNING or plan.session_id != letter.header.session_id:
+            self._fault(letter, "keygen-lost", (), turn)
+            return
+        if any(p.charter.index == plan.charter.index and p.stage in SIGNED for p in self.plans.values()):
+            # Recovery data names host keys, not wallets: with two transcripts signed by one host key, either
+            # would pass for both wallets, and one key would answer to two policies.
+            self._fail(letter, plan, KeygenTrouble("keygen-index"), turn)
+            return
+        try:
+            message2 = self._vault.keygen_second(plan.charter, plan.session_id, message, turn.random())
+        except KeygenTrouble as trouble:
+            if trouble.investigate:
+                plan.fault = KeygenFault(trouble.code, trouble.culprits)
+                turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+            else:
+                self._fail(letter, plan, trouble, turn)
+            return
+        index = self._index(plan)
+        turn.note(
+            KeygenSecond(turn.now.wall_ms, plan.digest, plan.session_id, index, message2),
+            plan.charter.wallet_id,
+        )
+        self._say(Kind.KEYGEN_MESSAGE2, KeygenMessage(message2), plan, coordinator, turn)
+
+    def _investigate(self, letter: Letter, message: bytes, turn: Turn) -> None:
+        plan = self._plans.of(letter)
+        if plan.stage is Stage.FAILED and plan.fault and plan.session_id == letter.header.session_id:
+            turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+            return
+        if plan.stage is not Stage.RUNNING or plan.session_id != letter.header.session_id:
+            self._fault(letter, "keygen-lost", (), turn)
+            return
+        try:
+            trouble = self._vault.keygen_investigate(plan.charter, plan.session_id, message)
+        except KeygenTrouble as lost:
+            trouble = lost
+        self._fail(letter, plan, trouble, turn)
+
+    def _certificate(self, letter: Letter, body: KeygenCertificate, turn: Turn) -> None:
+        plan = self._plans.of(letter)
+        if plan.stage is not Stage.UNDECIDED:
+            self._repeat(plan, letter.header.sender, turn)
+            return
+        try:
+            wallet, recovery_data = self._finish(plan, letter.header.session_id, body)
+        except KeygenTrouble as trouble:
+            self._fault(letter, trouble.code, trouble.culprits, turn)
+            return
+        sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
+        self._plans.just_made = wallet
+        turn.note(WalletKept(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
+        turn.ask(self.question(plan))
+
+    def _finish(self, plan: Plan, session_id: bytes, body: KeygenCertificate) -> tuple[Wallet, bytes]:
+        """The wallet, from this session's certificate if its state is still in memory, else by recovery."""
+        if session_id == plan.session_id and self._vault.keygen_runs(plan.charter, session_id):
+            recovery_data = self._vault.keygen_finish(plan.charter, session_id, body.message)
+        else:
+            recovery_data = body.recovery_data
+        wallet = self._vault.recover(plan.charter, recovery_data, known_keys(self.wallets))
+        try:
+            check_own_descriptor(wallet.public)
+        except ValueError:
+            raise KeygenTrouble("keygen-addresses") from None
+        return wallet, recovery_data
+
+    def _called_off(self, letter: Letter, code: str, turn: Turn) -> None:
+        """The coordinator says that the session ended; only a node that has not sent message 2 may believe it."""
+        if letter.header.request_id not in self.plans:
+            return  # it was proposed and ended while this node was away
+        plan = self._plans.of(letter)
+        if plan.stage is Stage.RUNNING and plan.session_id == letter.header.session_id:
+            self._vault.keygen_drop(plan.charter)
+            plan.stage, plan.session_id, plan.message1 = Stage.AGREED, NO_ID, b""
+            del code, turn
+
+    def _final(self, letter: Letter, body: KeygenFinal, turn: Turn) -> None:
+        plan = self._plans.of(letter)
+        if plan.stage is Stage.COMPLETE:
+            return  # an answer would be answered again, for ever
+        if plan.stage is not Stage.COPIED:
+            self._repeat(plan, letter.header.sender, turn)
+            return
+        wallet = self.wallets[plan.charter.wallet_id]
+        if body.recovery_data != wallet.recovery_data or not wallet.acknowledged(body.acks):
+            raise BadLetter("keygen-acks", "an acknowledgement is missing or for other recovery data")
+        turn.note(WalletComplete(turn.now.wall_ms, body.acks), plan.charter.wallet_id)
+
+    # What the owner says.
+
+    def answer(self, subject: bytes, yes: bool, turn: Turn) -> str:
+        """The owner's answer to a proposed wallet, and the stage it is in now; ValueError when none is awaited."""
+        plan = self.plans[subject]
+        if plan.stage is not Stage.PROPOSED:
+            raise ValueError(f"the proposed wallet is {plan.stage}: there is nothing left to answer")
+        if plan.expires_at_ms < turn.now.wall_ms:
+            raise ValueError("the proposal has expired")
+        turn.note(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
+        for coordinator in turn.coordinators:
+            self._repeat(plan, coordinator, turn)
+        return plan.stage
+
+    def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes, turn: Turn) -> str:
+        """The owner shows a copy; ValueError unless its charter, recovery data and addresses are this wallet's."""
+        wallet = self.wallets.get(wallet_id)
+        if wallet is None or wallet.acknowledgement != acknowledgement:
+            raise ValueError("the copy is not of this wallet")
+        plan = self._plans.of_wallet(wallet_id)
+        if plan.stage is Stage.MADE:
+            ack = self._vault.acknowledge(wallet, turn.random())
+            turn.note(CopyConfirmed(turn.now.wall_ms, ack), wallet_id)
+        for coordinator in turn.coordinators:
+            self._repeat(plan, coordinator, turn)
+        return plan.stage
+
+    def question(self, plan: Plan) -> Question:
+        """What the owner is asked at this stage, in words."""
+        charter = plan.charter
+        names = participant_names(charter, self._roster)
+        members = ", ".join(names[i] for i in charter.cosigners)
+        lines: tuple[str, ...] = (
+            f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
+            f"{charter.network}",
+            *charter_lines(charter, self._roster, {one: w.charter.t for one, w in self.wallets.items()}),
+            "compare its twelve words with every other owner before you say yes",
+        )
+        if plan.stage is Stage.MADE:
+            lines = (
+                f"wallet {charter.name} exists: make a copy with `assent backup show --wallet {charter.name}`, "
+                "then show it to `assent backup check`",
+                "no address is shown before every owner has confirmed a copy",
+            )
+        return Question(plan.digest, charter.name, lines, plan.expires_at_ms)
+
+    @property
+    def begun(self) -> tuple[Plan, ...]:
+        """The wallets whose key exists, or may: of very many the newest, and those that are not complete first."""
+        stages = {Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE}
+        found = [plan for plan in self.plans.values() if plan.stage in stages]
+        if len(found) > MAX_GREETED:
+            found.sort(key=lambda plan: plan.stage is not Stage.COMPLETE)
+        return tuple(found[-MAX_GREETED:])
+
+    def roles_of(self, wallet_id: bytes) -> tuple[str, ...]:
+        """The roles of a wallet's nodes; none where there is no such wallet here."""
+        wallet = self.wallets.get(wallet_id)
+        found = () if wallet is None else wallet.charter.members
+        nodes = [self._roster.node(member.identity) for member in found]
+        return tuple(node.role for node in nodes if node is not None)
+
+    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+        """Everything that waits for the owner."""
+        return tuple(
+            self.question(plan)
+            for plan in self.plans.values()
+            if plan.stage is Stage.MADE or (plan.stage is Stage.PROPOSED and plan.expires_at_ms >= wall_ms)
+        )
+
+    # Small things.
+
+    def _index(self, plan: Plan) -> int:
+        index = plan.charter.participant(self._me)
+        assert index is not None  # checked when the charter was considered
+        return index
+
+    def _fail(self, letter: Letter, plan: Plan, trouble: KeygenTrouble, turn: Turn) -> None:
+        """The session ends without a key here; why, and who is to blame, is said as often as it is asked."""
+        self._vault.keygen_drop(plan.charter)
+        failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
+        turn.note(failed, plan.charter.wallet_id)
+        plan.fault = KeygenFault(trouble.code, trouble.culprits)
+        turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+
+    def _fault(self, letter: Letter, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
+        turn.reply(letter, Kind.KEYGEN_FAULT, KeygenFault(code, culprits))
+
+    def _say(
+        self,
+        kind: Kind,
+        body: KeygenConsent | KeygenMessage | RecoveryAck | KeygenFault,
+        plan: Plan,
+        coordinator: bytes,
+        turn: Turn,
+        *,
+        session: bool = True,
+        life_ms: int = 60_000,
+    ) -> None:
+        turn.tell(
+            kind,
+            coordinator,
+            body,
+            wallet_id=plan.charter.wallet_id,
+            request_id=plan.digest,
+            session_id=plan.session_id if session else NO_ID,
+            life_ms=life_ms,
+        )
+
+
+def plan_life(plan: Plan, turn: Turn) -> int:
+    """A consent is good for as long as the proposal is, in milliseconds from now."""
+    return max(0, plan.expires_at_ms - turn.now.wall_ms)

@@ -1,0 +1,427 @@
+"""A node: holds one share, reads every transaction itself, judges it by its own policy, and only then signs.
+
+A pure machine with three doors: `receive` for letters, `answer` for its owner, `tick` for time. Each returns one
+Step, whose records are on disk before any of its letters leaves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from cluster.judge.chain_news import ChainNews
+from cluster.judge.judgement import Judge
+from cluster.judge.profiles import Texts
+from cluster.judge.shadow import Drafting
+from cluster.letters.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
+from cluster.letters.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
+from cluster.machine.complaints import Complaints, proof_in
+from cluster.machine.restoring import sense_made_of
+from cluster.machine.step import Now, Question, Step
+from cluster.machine.turn import Turn
+from cluster.node.chain import ChainDesk
+from cluster.node.drills import DrillDesk
+from cluster.node.freezes import FreezeDesk
+from cluster.node.granting import heed_grant
+from cluster.node.keygen import KeygenDesk
+from cluster.node.owner_words import (
+    AddressesUsed,
+    ClockConfirmed,
+    CopyShown,
+    Freeze,
+    GrantEnded,
+    GrantGiven,
+    NothingToAnswer,
+    OwnerSays,
+    PolicyProposed,
+    QuarantineEnded,
+    Thaw,
+)
+from cluster.node.plans import Plan
+from cluster.node.policies import PolicyDesk
+from cluster.node.rebuilding import HoldingDesk
+from cluster.node.rescue_gate import RescueGate
+from cluster.node.signing import SigningDesk
+from cluster.node.swaps import SwapDesk
+from cluster.node.ticket import Ticket
+from cluster.node.trials import TrialDesk
+from cluster.node.vault import Vault
+from cluster.peers.clocks import ClockDesk
+from cluster.peers.heads import HeadDesk
+from cluster.peers.heartbeats import BeatDesk
+from cluster.records.chain import NO_ANCHOR, NO_WALLET, Anchored, Head
+from cluster.records.chain import Body as Entry
+from cluster.records.changes import ChangeListsProposed
+from cluster.records.clocks import BootKept, ClockKept
+from cluster.records.heads import PeerHeads
+from cluster.records.journal import ComplaintKept, PolicyListsKept, SignedKept, read
+from cluster.records.past import Chain
+from cluster.records.snapshots import SnapshotKept
+from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
+from cluster.records.standing import snapshot_of
+from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.roster.roster import Roster
+from cluster.wallets.scheme_table import SCHEMES
+
+HELLO_EVERY_MS = 5_000
+"""How often a node says that it is there."""
+
+MAX_CLOCK_JUMP_MS = 5_000
+"""A larger jump of the wall clock against the monotonic one drops every nonce in memory."""
+
+_KEYGEN_KINDS = range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1)
+_DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
+
+
+class Node:
+    """One node of one cluster, over the records of its earlier runs."""
+
+    def __init__(
+        self,
+        *,
+        roster: Roster,
+        roster_digest: bytes,
+        identity: Identity,
+        boot_id: bytes,
+        vault: Vault,
+        judge: Judge,
+        records: Chain,
+        rescuers: Iterable[bytes] = (),
+        anchored: Anchored = NO_ANCHOR,
+    ) -> None:
+        """Read the records again, in order; raises ValueError when one of them makes no sense.
+
+        `rescuers` are members of the roster whom the owner lets gather a rescue, and nothing else.
+        """
+        self.roster = roster
+        self.me = identity.public
+        self._roster_digest = roster_digest
+        coordinators = [entry.identity for entry in roster.coordinators]
+        self._rescuers = frozenset(rescuers) - frozenset(coordinators)
+        self._coordinators = (*coordinators, *sorted(self._rescuers))
+        self._mouth = Mouth(identity, roster.cluster_id, boot_id)
+        # Heartbeats prove by their echoes that they are of now.
+        self._ear = Ear.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
+        self._vault = vault
+        self._judge = judge
+        self.keygen = KeygenDesk(roster, self.me, boot_id, vault)
+        self.beats = BeatDesk(roster, self.me, judge, self.keygen.wallets)
+        wallets, self._chain = self.keygen.wallets, records
+        self.heads = HeadDesk(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
+        self.signing = SigningDesk(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
+        self.chain = ChainDesk(judge, wallets, self.signing.tickets, roster.network)
+        self._trials = TrialDesk(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
+        self._swaps = SwapDesk(roster, judge, self.signing.tickets)
+        self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
+        self.policies = PolicyDesk(roster, self.me, judge, self.keygen.wallets)
+        self._clocks = ClockDesk(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.freezes = FreezeDesk(roster, self.me, judge, self.keygen.wallets)
+        self._holding = HoldingDesk(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
+        self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
+        self.complaints = Complaints(roster)
+        self.head = Head()
+        self._hello_at_ms: int | None = None
+        self._last: Now | None = None
+        self._read_again()
+
+    def start(self, now: Now, entropy: bytes) -> Step:
+        """The first step after a start: remember it, say Hello, put what still waits for the owner."""
+        turn = self._turn(now, entropy)
+        turn.note(BootKept(now.wall_ms, self._mouth.boot_id))
+        self.heads.start(turn)
+        self.signing.resume(turn)
+        for question in self.questions(now):
+            turn.ask(question)
+        return self._end(turn)
+
+    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+        """A letter arrived from the holder of an identity key; whatever is wrong with it is a complaint."""
+        turn = self._turn(now, entropy)
+        try:
+            self._hear(sender, letter, signature, turn)
+        except BadLetter as bad:
+            self.complaints.add(sender, bad.code, turn, proof_in(sender, letter, signature, bad.code))
+        return self._end(turn)
+
+    def answer(self, answer: OwnerSays, now: Now, entropy: bytes) -> Step:
+        """The owner speaks. Raises NothingToAnswer, with nothing changed, when there is nothing to answer."""
+        turn = self._turn(now, entropy)
+        try:
+            if isinstance(answer, CopyShown):
+                self.keygen.confirm_copy(answer.wallet_id, answer.acknowledgement, turn)
+            elif isinstance(answer, PolicyProposed):
+                texts = Texts(answer.text, answer.base, answer.payees)
+                if self.policies.propose(texts, answer.wallet_id, turn):
+                    self.signing.verdicts.judge_all(turn)
+            elif isinstance(answer, ClockConfirmed):
+                self._hear_of_clock(turn)
+            elif isinstance(answer, QuarantineEnded):
+                self.heads.end(answer.peer, turn)
+            elif isinstance(answer, Freeze | Thaw):
+                self.freezes.say(answer, turn)
+                self.signing.verdicts.judge_all(turn)
+            elif isinstance(answer, GrantGiven | GrantEnded):
+                heed_grant(answer, self._judge.grants, self.keygen, turn)
+                self.signing.verdicts.judge_all(turn)
+            elif isinstance(answer, Drafting | AddressesUsed):
+                self._remember(answer, turn)
+            elif self.policies.knows(answer.subject):
+                self.policies.answer(answer.subject, answer.yes, turn)
+            elif answer.subject in self.keygen.plans:
+                self.keygen.answer(answer.subject, answer.yes, turn)
+            elif answer.subject in self.signing.tickets.whole:
+                self.signing.verdicts.answer(answer, turn)
+            elif (ended := self.signing.tickets.trace(answer.subject)) is not None:
+                raise ValueError(f"the request is {ended.state}: there is nothing left to answer")
+            else:
+                raise ValueError("nothing of that id is known here")
+        except ValueError as error:
+            raise NothingToAnswer(str(error)) from None
+        return self._end(turn)
+
+    def tick(self, now: Now, entropy: bytes) -> Step:
+        """Time has passed: renew, expire, say Hello."""
+        return self._end(self._turn(now, entropy))
+
+    def hear_chain(self, news: ChainNews, now: Now, entropy: bytes) -> Step:
+        """The node's own source tells of the chain of blocks: what is open is judged by that."""
+        turn = self._turn(now, entropy)
+        self.chain.hear(news, turn)
+        self.signing.verdicts.judge_all(turn, quietly=True)
+        return self._end(turn)
+
+    def copied(self, now: Now, entropy: bytes) -> Step:
+        """The machine that this runs on is a copy, or was put back: no nonce of before may be used."""
+        turn = self._turn(now, entropy)
+        self.signing.copied(turn)
+        self.drills.forget_nonces()
+        return self._end(turn)
+
+    def heed_vault(self, now: Now, entropy: bytes) -> Step:
+        """The owner took the share back: its nonces are gone, and what is open is judged by that."""
+        turn = self._turn(now, entropy)
+        self.signing.forget_nonces()
+        self.drills.forget_nonces()
+        self.signing.verdicts.judge_all(turn)
+        return self._end(turn)
+
+    def snapshot(self, now: Now, entropy: bytes) -> Step:
+        """Put away what has ended, so that neither memory nor the next start grows with it (`cluster.records`)."""
+        turn, tickets = self._turn(now, entropy), self.signing.tickets
+        tickets.choose(now.wall_ms)
+        ended, deeds, booked = tickets.counts_away(), self.heads.deeds, self._judge.choose(now)
+        turn.note(
+            snapshot_of(
+                self._chain.standing(),
+                turn.head,
+                self._needs,
+                at_ms=now.wall_ms,
+                deeds=deeds,
+                ended=ended,
+                booked=booked,
+            )
+        )
+        # The newest time on record may have been that of a signature.
+        turn.note(ClockKept(now.wall_ms, self._judge.budget_time(now)))
+        # Nothing is judged in this step: what was put away is found only once the snapshot is on the disk.
+        self.heads.grow(turn.noted)
+        self.head = turn.head
+        return turn.step(now.monotonic_ms)
+
+    def damaged(self, what: str, now: Now, entropy: bytes) -> Step:
+        """Its records were found altered, `what` says where: nothing is signed until the owner has dealt with it."""
+        turn = self._turn(now, entropy)
+        self.heads.damaged(what, turn)
+        return self._end(turn)
+
+    def questions(self, now: Now) -> tuple[Question, ...]:
+        """Everything that waits for the owner."""
+        return (
+            *self.keygen.questions(now.wall_ms),
+            *self.signing.verdicts.questions(now.wall_ms),
+            *self.policies.questions(now.wall_ms),
+        )
+
+    def plan(self, subject: bytes) -> Plan | None:
+        """The proposed wallet of this id, if there is one."""
+        return self.keygen.plans.get(subject)
+
+    def ticket(self, subject: bytes) -> Ticket | None:
+        """The request of this id, if there is one that is kept whole."""
+        return self.signing.tickets.whole.get(subject)
+
+    # Inside.
+
+    def _remember(self, said: Drafting | AddressesUsed, turn: Turn) -> None:
+        """Put a draft in the shadow of the policy, or end that; or count addresses as used. Nothing decided changes."""
+        if isinstance(said, AddressesUsed):
+            self._holding.say_used(said, turn)
+            return
+        if said.wallet_id != NO_WALLET and said.wallet_id not in self.keygen.wallets:
+            raise ValueError("no such wallet exists here")
+        if said.text:
+            texts = Texts(said.text, said.base, said.payees)
+            self._judge.profiles.weigh(texts, said.wallet_id)
+            said = Drafting(said.text, said.base, said.wallet_id, self._judge.profiles.lists_of(texts))
+        turn.note(said.entry(turn.now.wall_ms), said.wallet_id)
+
+    def _hear_of_clock(self, turn: Turn) -> None:
+        """The owner's word sets the clock, and shortens no cooldown and no freeze."""
+        gained_ms = self._clocks.confirm(turn, by_peers=False)
+        self.policies.own.clock_set(gained_ms, turn)
+        self.freezes.clock_set(gained_ms, turn)
+        self.signing.verdicts.judge_all(turn)
+
+    def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
+        """Whether a start must read a record that is older than a snapshot."""
+        match entry:
+            case ClockKept() | ComplaintKept() | SnapshotKept() | ChainFactsKept():
+                return False
+            case ChainSeen() | SpentUnheard():
+                return self.chain.needs(entry)
+            case SwapKept() | SwapLocked():
+                return self._judge.swaps.needs(entry, wallet_id)
+            case PeerHeads():
+                return self.beats.needs(entry)
+            case PolicyListsKept(version=version):
+                return version == self.policies.profiles.kept[wallet_id].version
+            case ChangeListsProposed():
+                return self.policies.own.needs(entry)
+            case SignedKept() if self._judge.needs(entry, wallet_id):
+                return True
+            case _:
+                return self.signing.tickets.needs(entry)
+
+    def _read_again(self) -> None:
+        """Take the records of earlier runs into account, in order, and then what only the last of them settles."""
+        newest_ms = 0
+        for record, head in self._chain.standing():
+            with sense_made_of(record, head.height - 1):
+                entry = read(record)
+                self._apply(entry, record.wallet_id)
+                newest_ms = max(newest_ms, entry.at_ms)
+                self.heads.grow([record])
+                self.head = head
+        self.beats.settle()
+        self.policies.profiles.settle()
+        self.signing.tickets.settle(newest_ms)
+
+    def _apply(self, entry: Entry, wallet_id: bytes) -> None:
+        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        self.keygen.apply(entry, wallet_id)
+        self.signing.tickets.apply(entry, wallet_id)
+        if isinstance(entry, SignedKept):
+            self._judge.book(entry, wallet_id)
+        self._judge.apply(entry, wallet_id)
+        self.policies.apply(entry, wallet_id)
+        self.freezes.apply(entry, wallet_id)
+        self.beats.apply(entry)
+        self.heads.apply(entry)
+        self.drills.apply(entry, wallet_id)
+        self.chain.apply(entry)
+
+    def _turn(self, now: Now, entropy: bytes) -> Turn:
+        self._watch_clocks(now)
+        return Turn(now, entropy, self.head, self._mouth, self.heads.lineage, self._apply, self._coordinators)
+
+    def _watch_clocks(self, now: Now) -> None:
+        """A jump between the clocks may mean that this memory was copied or slept: its nonces must not live on."""
+        last, self._last = self._last or now, now
+        jumped_ms = (now.wall_ms - now.monotonic_ms) - (last.wall_ms - last.monotonic_ms)
+        if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) > MAX_CLOCK_JUMP_MS:
+            self.signing.forget_nonces()
+            self.drills.forget_nonces()
+        self._judge.see_clock(now)
+
+    def _end(self, turn: Turn) -> Step:
+        now = turn.now
+        if self._clocks.tick(turn):
+            gained_ms = self._clocks.confirm(turn, by_peers=True)
+            self.policies.own.clock_vouched(gained_ms, turn)
+            self.freezes.clock_vouched(gained_ms, turn)
+            self.signing.verdicts.judge_all(turn)
+        self.freezes.tick(turn)
+        self.heads.tick(turn)
+        self.beats.tick(turn)
+        if self.heads.moved():
+            self.signing.heed_head(turn)
+        self.drills.tick(turn)
+        if self.chain.tick(turn):
+            self.signing.verdicts.judge_all(turn)
+        self._clocks.keep(turn)
+        self._holding.tick(turn)
+        if self.policies.tick(turn):
+            self.signing.verdicts.judge_all(turn)
+        due = self.signing.verdicts.tick(turn)
+        wakes = [] if due is None else [now.monotonic_ms + max(0, due - now.wall_ms)]
+        if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
+            for coordinator in self._coordinators:
+                turn.tell(Kind.HELLO, coordinator, self._hello(turn))
+            if self.heads.speaks:
+                self.beats.say(self.heads.deeds, turn, self.chain.tip)
+            self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
+        wakes.append(self._hello_at_ms)
+        change_due = self.policies.due(turn)
+        dues = (change_due, self._clocks.due(), self.freezes.due(turn), self.heads.due())
+        wakes += [when for when in dues if when is not None]
+        self.heads.grow(turn.noted)
+        self.head = turn.head
+        return turn.step(min(wakes))
+
+    def _hello(self, turn: Turn) -> Hello:
+        return Hello(
+            protocol=PROTOCOL_VERSION,
+            schemes=SCHEMES,
+            roster_digest=self._roster_digest,
+            chain_height=turn.head.height,
+            chain_head=turn.head.hash,
+            clock_ms=turn.now.wall_ms,
+            wallets=tuple(self.policies.state_of(plan) for plan in self.keygen.begun),
+        )
+
+    def _hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
+        if sender not in self._coordinators:
+            raise BadLetter("letter-stranger", "a node listens only to its coordinators")
+        opened = open_letter(letter, signature, sender)
+        if "coordinator" not in KINDS[opened.header.kind].senders:
+            raise BadLetter("letter-role", f"a coordinator may not send a {opened.header.kind.name}")
+        if isinstance(opened.body, Hello):
+            self.beats.clocks.hear(sender, opened.body.clock_ms, turn.now)
+        self._ear.check(opened.header, turn.now.wall_ms)
+        if sender in self._rescuers:
+            self._rescues.check(opened)
+        else:
+            self._holding.heard(opened, turn)
+        self.beats.heard_coordinator(turn)
+        self._handle(opened, turn)
+
+    def _handle(self, letter: Letter, turn: Turn) -> None:
+        kind = letter.header.kind
+        if isinstance(letter.body, Hello):
+            if letter.body.protocol != PROTOCOL_VERSION or letter.body.schemes != SCHEMES:
+                raise BadLetter("version-mismatch", "the coordinator speaks other versions")
+            self.policies.greeted(letter, turn)
+        elif kind is Kind.CLOCK_RELAY:
+            self._clocks.receive(letter, turn)
+        elif kind in _DRILL_KINDS:
+            self.drills.receive(letter, turn)
+        elif kind is Kind.FREEZE_RELAY:
+            if self.freezes.receive(letter, turn):
+                self.signing.verdicts.judge_all(turn)
+        elif isinstance(letter.body, HeldAsk):
+            self._holding.asked(letter, letter.body, turn)
+        elif isinstance(letter.body, Beats):
+            self.beats.receive(letter.body, turn)
+        elif kind is Kind.HEAD_RELAY:
+            self.heads.receive(letter, turn)
+        elif kind is Kind.POLICY_RELAY:
+            self.policies.receive(letter, turn)
+        elif kind in _KEYGEN_KINDS:
+            self.keygen.receive(letter, turn)
+        elif kind is Kind.SWAPS_RELAY:
+            self._swaps.receive(letter, turn)
+        elif kind is Kind.TRIAL_RELAY:
+            self._trials.receive(letter, turn)
+        elif (
+            kind is not Kind.PROPOSE or self.signing.has_end(letter) or not self.chain.puts_off(letter, turn)
+        ):
+            self.signing.receive(letter, turn)

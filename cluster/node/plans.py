@@ -1,0 +1,170 @@
+"""The wallets that were proposed to a node, one plan each, and those that exist.
+
+Stages of one proposed wallet, in order: `proposed` > `agreed` > `running` > `undecided` > `made` > `copied` >
+`complete`; or `declined`, `failed`. Everything from `agreed` on survives a restart, except `running`, whose
+secrets are only in memory: a restart before message 2 goes back to `agreed` and a new session.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cluster.letters.codec import BadLetter, Letter, decode, stored_letter
+from cluster.letters.kinds import NO_ID, KeygenFault, SignedLetter
+from cluster.letters.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
+from cluster.node.vault import Vault
+from cluster.records.chain import Body
+from cluster.records.journal import (
+    CharterAnswered,
+    CharterKept,
+    CopyConfirmed,
+    FinalKept,
+    KeygenFailed,
+    KeygenSecond,
+    SignedKept,
+    UsedKept,
+    WalletBorn,
+    WalletComplete,
+    WalletKept,
+)
+from cluster.roster.roster import Roster, RosterError, digest
+from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.scheme_table import check_new
+from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys
+
+MAX_PROPOSED = 16
+"""How many wallets may wait for this owner's answer at once."""
+
+MAX_PLANS = 1024
+"""How many proposals are kept at all; a client that fills this is to be taken off the roster."""
+
+
+SIGNED = frozenset({Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE})
+"""The stages of a plan whose transcript this node has signed with the host key of its index."""
+
+
+@dataclass(slots=True)
+class Plan:
+    """One proposed wallet, and how far it is; `request` is the letter of the client that proposed it.
+
+    `fault` is what this node found wrong in the session; a restart forgets it, with the session. `made_ms` is when its
+    key was made, 0 where this node was told of it later.
+    """
+
+    charter: Charter
+    exact: bytes
+    stage: Stage
+    expires_at_ms: int
+    session_id: bytes = NO_ID
+    message1: bytes = b""
+    message2: bytes = b""
+    code: str = ""
+    sealed: bytes = b""
+    ack: bytes = b""
+    acks: tuple[bytes, ...] = ()
+    request: tuple[SignedLetter, ...] = ()
+    fault: KeygenFault | None = None
+    made_ms: int = 0
+
+    @property
+    def digest(self) -> bytes:
+        """What letters and the owner's answer call it."""
+        return digest(self.exact)
+
+
+class Plans:
+    """Everything that was proposed to one node, and the wallets that came of it; nothing else changes a wallet."""
+
+    def __init__(self, roster: Roster, me: bytes, vault: Vault) -> None:
+        self._roster = roster
+        self._me = me
+        self._vault = vault
+        self.all: dict[bytes, Plan] = {}
+        self.wallets: dict[bytes, Wallet] = {}
+        self.just_made: Wallet | None = None
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        match entry:
+            case CharterKept(charter=exact, request=request):
+                expires = stored_letter(request).header.expires_at_ms
+                plan = Plan(decode(exact, Charter), exact, Stage.PROPOSED, expires, request=(request,))
+                self.all[digest(exact)] = plan
+            case CharterAnswered(charter_digest=subject, yes=yes):
+                self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED
+            case KeygenSecond(charter_digest=subject, session_id=session_id, message=message):
+                plan = self.all[subject]
+                plan.stage, plan.session_id, plan.message2 = Stage.UNDECIDED, session_id, message
+            case KeygenFailed(charter_digest=subject, code=code):
+                self.all[subject].stage, self.all[subject].code = Stage.FAILED, code
+            case WalletKept(charter=exact, recovery_data=sealed):
+                plan = self._take_wallet(exact, sealed, wallet_id)
+                plan.made_ms = entry.at_ms if plan.request else 0
+            case WalletBorn(made_ms=made_ms):
+                self.of_wallet(wallet_id).made_ms = made_ms
+            case CopyConfirmed(ack=ack):
+                plan = self.of_wallet(wallet_id)
+                plan.stage, plan.ack = Stage.COPIED, ack
+                me = plan.charter.participant(self._me)
+                assert me is not None  # checked when the charter was considered
+                self.wallets[wallet_id] = self.wallets[wallet_id].with_acks(me)
+            case WalletComplete(acks=acks):
+                plan = self.of_wallet(wallet_id)
+                plan.stage, plan.acks = Stage.COMPLETE, acks
+                self.wallets[wallet_id] = self.wallets[wallet_id].with_acks()
+            case SignedKept() | FinalKept() | UsedKept():
+                used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
+                self.wallets[wallet_id] = used
+            case _:
+                pass
+
+    def _take_wallet(self, exact: bytes, sealed: bytes, wallet_id: bytes) -> Plan:
+        charter = decode(exact, Charter)
+        wallet, self.just_made = self.just_made, None
+        if wallet is None or wallet.wallet_id != wallet_id:
+            recovery_data = self._vault.unseal(wallet_id, sealed)
+            wallet = self._vault.recover(charter, recovery_data, known_keys(self.wallets))
+        self.wallets[wallet_id] = wallet
+        plan = self.all.setdefault(digest(exact), Plan(charter, exact, Stage.MADE, 0))
+        plan.stage, plan.sealed = Stage.MADE, sealed
+        return plan
+
+    def of_wallet(self, wallet_id: bytes) -> Plan:
+        """The plan of a wallet that exists."""
+        return next(plan for plan in self.all.values() if plan.charter.wallet_id == wallet_id and plan.sealed)
+
+    def of(self, letter: Letter) -> Plan:
+        """The plan that a letter is about; BadLetter when there is none."""
+        plan = self.all.get(letter.header.request_id)
+        if plan is None:
+            raise BadLetter("keygen-unknown", "no such wallet was proposed here")
+        return plan
+
+    def consider(self, exact: bytes, wall_ms: int) -> Charter:
+        """A charter that makes sense here; BadLetter says why another does not."""
+        try:
+            charter = decode(exact, Charter)
+            check_charter(charter, self._roster)
+            check_new(charter)
+        except (RosterError, ValueError) as error:
+            raise BadLetter("keygen-charter", str(error)) from None
+        if charter.participant(self._me) is None:
+            raise BadLetter("keygen-charter", "this node is not a member")
+        try:
+            check_named_wallets(charter, known_keys(finished(self.wallets)))
+        except RosterError as error:
+            raise BadLetter("keygen-leaf", str(error)) from None
+        for other in self.all.values():
+            same_wallet = other.charter.wallet_id == charter.wallet_id
+            same_index = other.charter.index == charter.index and other.stage in SIGNED
+            same_name = other.charter.name == charter.name and other.stage in {
+                Stage.MADE,
+                Stage.COPIED,
+                Stage.COMPLETE,
+            }
+            if same_wallet or same_index or same_name:
+                raise BadLetter("keygen-charter", "its wallet id, host key index or name is in use")
+        waiting = (p for p in self.all.values() if p.stage is Stage.PROPOSED and p.expires_at_ms >= wall_ms)
+        if sum(1 for _ in waiting) >= MAX_PROPOSED or len(self.all) >= MAX_PLANS:
+            raise BadLetter("keygen-busy", "too many proposed wallets wait for the owner")
+        return charter

@@ -1,0 +1,61 @@
+"""What a node that is made again from its seed and the wallets' backups starts from."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from cluster.errors import ConfigError
+from cluster.keys.seed import Keys
+from cluster.letters.kinds import NO_ID
+from cluster.node.vault import Vault
+from cluster.records.chain import Record
+from cluster.records.clocks import RecoveredKept
+from cluster.records.journal import CopyConfirmed, RosterKept, WalletComplete, WalletKept, note
+from cluster.roster.roster import NodeEntry
+from cluster.wallets.backup import Backup, BackupError, every_wallet
+from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.wallet import Wallet, known_keys
+
+__all__ = ["records_again"]
+
+
+def records_again(
+    read: Sequence[tuple[Backup, Wallet]],
+    keys: Keys,
+    entry: NodeEntry,
+    *,
+    at_ms: int,
+    random: Callable[[int], bytes],
+) -> list[Record]:
+    """Its first records; ConfigError unless the seed gives a share of every wallet.
+
+    Args:
+        read: the backups, all of one roster.
+        entry: the node in that roster.
+        random: gives fresh random bytes.
+    """
+    try:
+        wallets = every_wallet(read)
+    except BackupError as error:
+        raise ConfigError(str(error)) from None
+    vault = Vault(keys.secrets, keys.sealing_key())
+    records = [note(RosterKept(at_ms, read[0][0].roster)), note(RecoveredKept(at_ms, confirmed=False), NO_ID)]
+    recovered: dict[bytes, Wallet] = {}
+    for backup, wallet in wallets:
+        charter = wallet.charter
+        if charter.participant(entry.identity) is None:
+            raise ConfigError(f"node {entry.name} is not a member of wallet {charter.name}")
+        try:
+            vault.recover(charter, backup.recovery_data, known_keys(recovered))
+        except (KeygenTrouble, ValueError) as error:
+            raise ConfigError(f"these words give no share of wallet {charter.name} ({error})") from None
+        recovered[charter.wallet_id] = wallet
+        sealed = vault.seal(charter.wallet_id, backup.recovery_data, random(32))
+        ack = vault.acknowledge(wallet, random(32))
+        records += [
+            note(WalletKept(at_ms, backup.charter, sealed), charter.wallet_id),
+            note(CopyConfirmed(at_ms, ack), charter.wallet_id),
+        ]
+        if backup.acks:
+            records.append(note(WalletComplete(at_ms, backup.acks), charter.wallet_id))
+    return records

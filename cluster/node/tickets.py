@@ -1,0 +1,386 @@
+"""The requests of a node, what its owner and people said of them, and how records change all of it.
+
+What has ended is kept as a trace (`cluster/node/ticket.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+
+from cluster.judge.judgement import Judge, Judgement, OwnerWord, Words
+from cluster.letters.codec import BadLetter, Letter, header_of, stored_letter
+from cluster.letters.held import HeldParts, HeldRequest, HeldWord
+from cluster.letters.kinds import (
+    NO_ID,
+    Decision,
+    Gone,
+    HeldFinal,
+    Kind,
+    Nonces,
+    PartialSignatures,
+    PersonSays,
+    Verdict,
+    Withdraw,
+)
+from cluster.machine.turn import Turn
+from cluster.node.commitments import Commitments
+from cluster.node.people_words import PeopleWords
+from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
+from cluster.records.chain import Body
+from cluster.records.held import SessionKept
+from cluster.records.journal import (
+    AnswerKept,
+    ClosedKept,
+    FinalKept,
+    JudgedKept,
+    NoticeKept,
+    PersonSaidKept,
+    RequestKept,
+    SignedKept,
+    UnlockedAnswerKept,
+    WaitKept,
+    read,
+)
+from cluster.records.past import Chain, coin_mark, spend_mark
+from cluster.records.snapshots import SnapshotKept
+from cluster.requests.shelf import FAILED_WINDOW_MS, Shelf
+from cluster.requests.subject import BadRequest, Subject
+from cluster.wallets.wallet import Wallet
+from policy.judging.rescuing import is_rescue
+from taproot import OutPoint
+
+MAX_REQUEST_LIFE_MS = 7 * 24 * 3_600_000
+"""No request is good for longer than this, whatever its letter says."""
+
+MAX_NOTICES = 20
+"""How many notices are shown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Said:
+    """The owner's word on a spend, a no for good, a yes until its request expires; and the freezes before it."""
+
+    word: OwnerWord
+    until_ms: int
+    freezes: int
+    request_id: bytes
+    invoices: tuple[bytes, ...]
+
+
+@dataclass(slots=True)
+class Waiting:
+    """Since when, by the policy clock, a spend waits, and for which requests: it ends with the last of them."""
+
+    since_ms: int
+    requests: set[bytes] = field(default_factory=set)
+
+
+class Tickets(Shelf[Ticket, TicketTrace]):
+    """The requests of one node, and the words of its owner."""
+
+    def __init__(self, wallets: Mapping[bytes, Wallet], judge: Judge, chain: Chain) -> None:
+        super().__init__(trace_of, chain)
+        self._wallets = wallets
+        self._judge = judge
+        self._read: Subject | None = None
+        self.people = PeopleWords()
+        self.commitments = Commitments()
+        self._answers: dict[bytes, Said] = {}
+        self._waits: dict[bytes, Waiting] = {}
+        self._told: dict[tuple[bytes, str], None] = {}
+
+    def live(self) -> list[Ticket]:
+        """Those that can still be signed, oldest first."""
+        return [ticket for ticket in self.whole.values() if ticket.live]
+
+    def knows_spend(self, names: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
+        """Whether this node was asked for a spend that goes by one of these ids, whatever it answered."""
+        judged = (one.judged.spend_id for one in self.whole.values() if one.judged is not None)
+        if any(i in names for i in (*judged, *(one.spend_id for one in self.ended.values()))):
+            return True
+        if any(True for name in names for _ in self.chain.find(spend_mark(name))):
+            return True
+        signed = (  # an index of an earlier release has no marks of spends
+            read(record)
+            for coin in coins
+            for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
+        )
+        return any(isinstance(one, SignedKept) and one.spend_id in names for one in signed)
+
+    def _another(self) -> Tickets:
+        return Tickets(self._wallets, self._judge, self.chain)
+
+    def of(self, letter: Letter) -> Ticket:
+        """The ticket that a letter is about; BadLetter when there is none."""
+        ticket = self.whole.get(letter.header.request_id)
+        if ticket is None:
+            raise BadLetter("request-unknown", "no such request was proposed here")
+        if ticket.wallet.wallet_id != letter.header.wallet_id:
+            raise BadLetter("letter-wallet", "the request is about another wallet")
+        return ticket
+
+    def take(self, subject: Subject, letter: Letter, turn: Turn) -> Ticket:
+        """Remember a request that is new, and was read just now."""
+        self._read = subject
+        turn.note(RequestKept(turn.now.wall_ms, letter.signed), subject.wallet.wallet_id)
+        return self.whole[subject.request_id]
+
+    # The owner's words.
+
+    def words(self, ticket: Ticket, wall_ms: int) -> Words:
+        """What was said of this spend and counts now, and since when it waits.
+
+        A yes must not outlive the request that was shown: a client could keep it and have a forgotten payment
+        made a year later. What may be signed already is finished under the yes it began with. Nor must a yes outlive
+        a freeze: a theft that was stopped by it would only have to be asked for again. And a yes holds only with the
+        invoices that were shown: without its proof the same lockup would escape every rule about swaps.
+        """
+        spend_id, freezes, invoices = ticket.subject.spend_id, self._since(ticket), ticket.invoices
+        begun = ticket.state is State.MAY_BE_SIGNED
+        said = self._answers.get(spend_id)
+        stands = said is not None and (
+            not said.word.yes
+            or (said.freezes >= freezes and said.invoices == invoices and (begun or wall_ms <= said.until_ms))
+        )
+        people = self.people.of(spend_id, wall_ms, begun=begun, freezes=freezes, invoices=invoices)
+        wait = self._waits.get(spend_id)
+        since_ms = None if wait is None else wait.since_ms
+        return Words(said.word if said is not None and stands else None, people, since_ms)
+
+    def _since(self, ticket: Ticket) -> int:
+        """After how many freezes a yes must have come: all that there were, but for a rescue, which they leave open."""
+        wallet_id = ticket.subject.wallet.wallet_id
+        profile = self._judge.profiles.profile_for(wallet_id)
+        leaves_open = profile is not None and is_rescue(profile, ticket.subject.spend)
+        return 0 if leaves_open else self._judge.holds.count(wallet_id)
+
+    # Waits and notices.
+
+    def starts_waiting(self, ticket: Ticket) -> bool:
+        """Whether its judgement lets it wait, and nothing waited for before."""
+        return ticket.judgement.decision is Decision.WAIT and ticket.subject.spend_id not in self._waits
+
+    def _stops_waiting(self, spend_id: bytes, request_id: bytes) -> None:
+        """A delay that runs where nobody can see and cancel the request is none: who asks anew waits anew."""
+        wait = self._waits.get(spend_id)
+        if wait is not None:
+            wait.requests.discard(request_id)
+            if not wait.requests:
+                del self._waits[spend_id]
+
+    def untold(self, ticket: Ticket) -> tuple[str, ...]:
+        """What the owner is to be told of a request and was not told yet."""
+        notices = dict.fromkeys(ticket.judgement.notices)
+        return tuple(text for text in notices if (ticket.request_id, text) not in self._told)
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """The newest things that the owner was told, each with the start of its request's id."""
+        newest = list(self._told)[-MAX_NOTICES:]
+        return tuple(f"{request_id.hex()[:16]}: {text}" for request_id, text in newest)
+
+    # What the disk alone goes on with.
+
+    def choose(self, wall_ms: int) -> None:
+        """Find the ended requests that the next snapshot puts away: nothing that may still happen depends on them.
+
+        What was said of a spend counts for every request for it, and a no for good. So all of a spend go at once.
+        """
+        kept = {one.judged.spend_id for one in self.whole.values() if one.judged is not None}
+        kept |= {one.spend_id for one in self.ended.values() if one.expires_at_ms >= wall_ms - self.kept_ms}
+        kept |= {spend_id for spend_id, said in self._answers.items() if not said.word.yes}
+        kept |= self.people.refused | self._waits.keys()
+        told = {request_id for request_id, _ in list(self._told)[-MAX_NOTICES:]}
+        kept |= {one.spend_id for i, one in self.ended.items() if i in told}
+        # A no may have been said of a request that was never judged, which names no spend.
+        no_to = {
+            said.request_id for said in self._answers.values() if not said.word.yes
+        } | self.people.refusing
+        self.chosen = frozenset(
+            i for i, one in self.ended.items() if one.spend_id not in kept and i not in no_to
+        )
+
+    def needs(self, entry: Body) -> bool:
+        """Whether a start must read a record about requests, once those that were chosen are put away."""
+        match entry:
+            case RequestKept(request=word) | PersonSaidKept(word=word):
+                request_id = header_of(word.letter).request_id
+            case WaitKept(spend_id=spend_id):
+                return spend_id in self._waits
+            case SessionKept() if self.commitments.needs(entry):
+                return True
+            case (
+                JudgedKept()
+                | AnswerKept()
+                | NoticeKept()
+                | SignedKept()
+                | SessionKept()
+                | FinalKept()
+                | ClosedKept()
+            ):
+                request_id = entry.request_id
+            case _:
+                return True
+        return self.keeps(request_id)
+
+    def put_away(self, kept: SnapshotKept) -> None:
+        """What was said of them goes with them."""
+        spends = {self.ended[request_id].spend_id for request_id in self.chosen}
+        self._told = {told: None for told in self._told if told[0] not in self.chosen}
+        super().put_away(kept)
+        for spend_id in spends:
+            self._answers.pop(spend_id, None)
+            self.people.forget(spend_id)
+
+    # How records change all this.
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        match entry:
+            case RequestKept():
+                self._add(entry, wallet_id)
+            case JudgedKept():
+                self._judged(self.whole[entry.request_id], entry)
+            case AnswerKept():
+                self._answered(self.whole[entry.request_id], entry)
+            case PersonSaidKept(word=word):
+                letter = stored_letter(word)
+                assert isinstance(letter.body, PersonSays)
+                freezes = self._judge.holds.count_at(wallet_id, letter.body.said_at_ms)
+                ticket = self.whole[letter.header.request_id]
+                self.people.keep(letter, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.invoices)
+            case WaitKept(spend_id=spend_id, since_ms=since_ms):
+                waiting = {
+                    one.request_id for one in self.live() if one.judged and one.judged.spend_id == spend_id
+                }
+                self._waits[spend_id] = Waiting(since_ms, waiting)
+            case NoticeKept(request_id=request_id, text=text):
+                self._told[request_id, text] = None
+            case SignedKept():
+                if (
+                    entry.request_id in self.whole
+                ):  # else it was put away, and stands for the addresses it used
+                    ticket = self.whole[entry.request_id]
+                    ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
+            case SessionKept():
+                self._signed_with(entry, wallet_id)
+            case FinalKept():
+                if entry.request_id in self.whole:
+                    ticket = self.whole[entry.request_id]
+                    ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
+                    self.forgive(ticket.letter.header.sender, ticket.request_id)
+                    self.end(ticket)
+            case ClosedKept():
+                ticket = self.whole[entry.request_id]
+                ticket.state = State.CLOSED
+                self._failed(ticket, entry.at_ms + FAILED_WINDOW_MS)
+            case SnapshotKept():
+                self.put_away(entry)
+            case _:
+                pass
+
+    def _add(self, entry: RequestKept, wallet_id: bytes) -> None:
+        """A new request; what its PSBT says was read just now, or is read when it is needed."""
+        self.sweep(entry.at_ms)
+        letter, subject = stored_letter(entry.request), self._read
+        self._read = None
+        if subject is not None and subject.request_id != letter.header.request_id:
+            subject = None
+        if wallet_id not in self._wallets:
+            raise LookupError("no such wallet exists")
+        wallet = self._wallets[wallet_id] if subject is None else subject.wallet
+        until_ms = min(letter.header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS)
+        ticket = Ticket(letter, wallet, until_ms, entry.at_ms, _subject=subject)
+        self.whole[ticket.request_id] = ticket
+
+    def _signed_with(self, entry: SessionKept, wallet_id: bytes) -> None:
+        """A session of a wallet of outsiders: their nonces serve its request alone, also when that is put away."""
+        self.commitments.add(entry, self._wallets[wallet_id].charter.n)
+        if entry.request_id in self.whole:
+            self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
+
+    def _judged(self, ticket: Ticket, entry: JudgedKept) -> None:
+        """A refusal stands, but for the owner's own no, which they may take back; anything milder is judged again."""
+        ticket.judged = entry
+        if entry.spend_id in self._waits:
+            self._waits[entry.spend_id].requests.add(entry.request_id)
+        if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
+            return
+        ticket.state = State.REFUSED
+        if ticket.judgement.codes != entry.codes:
+            ticket.judgement = Judgement.refusal(entry.codes, entry.policy_digest)
+        until_ms = entry.at_ms + FAILED_WINDOW_MS
+        self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
+
+    def _answered(self, ticket: Ticket, entry: AnswerKept) -> None:
+        """The answer holds for the spend; a yes opens again what only the owner's own no had refused."""
+        word = OwnerWord(
+            entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerKept)
+        )
+        freezes = self._judge.holds.count(ticket.wallet.wallet_id)
+        self._answers[entry.spend_id] = Said(
+            word, ticket.expires_at_ms, freezes, ticket.request_id, ticket.invoices
+        )
+        ticket.said_no = not entry.yes
+        if entry.yes and ticket.state is State.REFUSED:
+            ticket.state, ticket.judgement = State.OPEN, Judgement.nothing_yet()
+            self.keep_on(ticket.request_id)
+            self.forgive(ticket.letter.header.sender, ticket.request_id)
+
+    def _failed(self, ticket: Ticket, until_ms: int) -> None:
+        """It came to nothing; so did its wait, unless another request for the same spend goes on with it."""
+        size = len(ticket.request.letter)
+        self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
+        self.keep_until(ticket.request_id, until_ms)
+        if ticket.judged is not None:
+            self._stops_waiting(ticket.judged.spend_id, ticket.request_id)
+
+    def _client(self, item: Ticket) -> bytes:
+        return item.letter.header.sender
+
+    def end(self, item: Ticket) -> None:
+        """Keep no more than its trace."""
+        if self.whole.pop(item.request_id, None) is not None:
+            self.ended[item.request_id] = trace_of(item)
+            if item.judged is not None:
+                self._stops_waiting(item.judged.spend_id, item.request_id)
+
+    def settle(self, newest_ms: int) -> None:
+        """All records are read, the last was written then: of what has ended only traces are kept.
+
+        A request that an earlier release took and this one cannot read ends here; what was signed of it stays booked.
+        """
+        # A wait that no request goes on with: nobody could see and cancel it.
+        self._waits = {spend_id: wait for spend_id, wait in self._waits.items() if wait.requests}
+        for ticket in list(self.whole.values()):
+            if not ticket.live and not (ticket.said_no and ticket.expires_at_ms >= newest_ms):
+                self.end(ticket)
+            else:
+                try:
+                    ticket.read()
+                except BadRequest as bad:
+                    ticket.judgement = Judgement.refusal((bad.code,), NO_ID)
+                    if ticket.state is State.OPEN:
+                        ticket.state = State.REFUSED
+                    self.end(ticket)
+
+
+def gone(letter: Letter, code: str, turn: Turn, about: bytes = NO_ID) -> None:
+    """Say that what a letter asks for no longer exists, or is not done with the node that it is `about`."""
+    header = letter.header
+    body = Gone(code, about)
+    turn.tell_of(header, Kind.GONE, header.sender, body)
+
+
+def tell(
+    kind: Kind,
+    body: Verdict | Nonces | PartialSignatures | Gone | Withdraw | HeldRequest | HeldWord | HeldParts,
+    ticket: Ticket,
+    coordinator: bytes,
+    turn: Turn,
+    *,
+    session_id: bytes = NO_ID,
+) -> None:
+    """Say something about a ticket."""
+    turn.tell_of(ticket, kind, coordinator, body, session_id=session_id)

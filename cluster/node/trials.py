@@ -1,0 +1,75 @@
+"""What a node would say of a payment: it reads and judges it as a request, and keeps nothing of it.
+
+A node whose policy has tripwires answers none: were it silent only where one lies, trying would find them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.judge.judgement import NOTHING_SAID, Judge
+from cluster.letters.codec import BadLetter, Letter, open_inner
+from cluster.letters.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
+from cluster.machine.turn import Turn
+from cluster.node.tickets import Tickets
+from cluster.peers.heads import HeadDesk
+from cluster.requests.subject import BadRequest, Subject, describe
+from cluster.requests.tries import Tries
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+
+TRIAL_BUSY = "trial-busy"
+"""This client has tried, or asked for, as much as a client may within the hour."""
+
+
+class TrialDesk:
+    """Answers trials."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        me: bytes,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        tickets: Tickets,
+        heads: HeadDesk,
+    ) -> None:
+        self._roster, self._me, self._judge = roster, me, judge
+        self._wallets, self._tickets, self._heads = wallets, tickets, heads
+        self._tries = Tries(tickets)
+
+    def receive(self, letter: Letter, turn: Turn) -> None:
+        """A coordinator brings a client's trial."""
+        assert isinstance(letter.body, TrialRelay)
+        inner = open_inner(letter.body.letter, Kind.TRIAL)
+        header = inner.header
+        if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
+            raise BadLetter("request-stranger", "the trial is not from an enrolled client")
+        wallet = self._wallets.get(header.wallet_id)
+        if wallet is None or not wallet.may_sign or header.expires_at_ms < turn.now.wall_ms:
+            return
+        profile = self._judge.profiles.profile_for(wallet.wallet_id)
+        if profile is not None and profile.has_tripwires:
+            return
+        turn.tell_of(header, Kind.TRIAL_SAID, letter.header.sender, self._say(wallet, inner, turn))
+
+    def _say(self, wallet: Wallet, inner: Letter, turn: Turn) -> TrialSaid:
+        client = inner.header.sender
+        now_ms = turn.now.wall_ms  # a client that may ask for nothing now may try nothing
+        if not self._tries.one_more(client, now_ms) or self._tickets.crowded(client, now_ms):
+            return TrialSaid(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
+        assert isinstance(inner.body, Request)
+        try:
+            subject = describe(wallet, inner.body, client)
+        except BadRequest as bad:
+            return TrialSaid(client, Decision.REFUSE, (bad.code,), again=False)
+        if wallet.charter.participant(self._me) not in subject.route.nodes:
+            return TrialSaid(client, Decision.REFUSE, ("request-leaf",), again=False)
+        return self._judged(subject, turn)
+
+    def _judged(self, subject: Subject, turn: Turn) -> TrialSaid:
+        held = self._heads.held(subject.wallet.wallet_id)
+        judgement = held or self._judge.judge(subject, NOTHING_SAID, turn.now)
+        again = held is None and judgement.decision is not Decision.REFUSE
+        again = again and self._judge.fits_again(subject, turn.now)
+        return TrialSaid(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)

@@ -1,0 +1,391 @@
+"""How a node judges a request: it reads it, says its verdict with nonces, hears its owner, and keeps the time.
+
+A changed judgement is remembered before it is said; an approval comes with fresh nonces, and is renewed while it
+stands.
+"""
+
+from __future__ import annotations
+
+from cluster.judge.judgement import Judge, Judgement
+from cluster.letters.codec import Letter, open_inner
+from cluster.letters.kinds import (
+    MAX_CODES,
+    NO_ID,
+    Busy,
+    Decision,
+    Kind,
+    Nonces,
+    SignedLetter,
+    Verdict,
+    Withdraw,
+)
+from cluster.machine.step import Notice, Question
+from cluster.machine.turn import Turn
+from cluster.node.chain import keep_facts
+from cluster.node.owner_words import Answer
+from cluster.node.rescue_gate import check_asker, may_ask
+from cluster.node.swaps import keep_swaps
+from cluster.node.ticket import State, Ticket
+from cluster.node.tickets import Tickets, gone, tell
+from cluster.node.vault import Batch, Vault, nonces_of
+from cluster.peers.heads import HeadDesk
+from cluster.records.journal import (
+    AnswerKept,
+    ClosedKept,
+    FrozenKept,
+    JudgedKept,
+    NoticeKept,
+    UnlockedAnswerKept,
+    WaitKept,
+)
+from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
+from cluster.requests.offers import NONCES_USED
+from cluster.requests.subject import BadRequest, request_number, understand
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+
+RENEW_BEFORE_MS = 2 * 60_000
+"""An approval is renewed when it has less than this left."""
+
+
+class Verdicts:
+    """What a node thinks of requests, and says of it."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        me: bytes,
+        vault: Vault,
+        judge: Judge,
+        wallets: dict[bytes, Wallet],
+        tickets: Tickets,
+        heads: HeadDesk,
+    ) -> None:
+        self._roster = roster
+        self._me = me
+        self._vault = vault
+        self._judge = judge
+        self._wallets = wallets
+        self._tickets = tickets
+        self._heads = heads
+
+    # What the coordinator brings.
+
+    def propose(self, letter: Letter, request: SignedLetter, turn: Turn, *, silently: bool = False) -> None:
+        """Read and judge a request that is new, and say so; say again what was said of a known one."""
+        inner = open_inner(request, Kind.REQUEST)
+        coordinator = letter.header.sender
+        check_asker(self._roster, inner)
+        wallet = self._wallets.get(inner.header.wallet_id)
+        if wallet is None:
+            self._say_refusal(inner, coordinator, ("request-wallet",), turn)
+            return
+        if not wallet.may_sign:
+            self._busy(inner, coordinator, 2_000, turn)  # the others may know before this node that it is
+            return
+        known = self._tickets.whole.get(inner.header.request_id)
+        if known is not None:
+            self._repeat(known, coordinator, turn)
+            return
+        ended = self._tickets.trace(inner.header.request_id)
+        if ended is not None:
+            self._say_refusal(inner, coordinator, ended.codes, turn, ended.spend_id, ended.policy_digest)
+            return
+        if inner.header.expires_at_ms < turn.now.wall_ms:
+            self._say_refusal(inner, coordinator, ("request-expired",), turn)
+            return
+        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms):
+            self._busy(inner, coordinator, 60_000, turn)
+            return
+        try:
+            subject = understand(wallet, inner)
+        except BadRequest as bad:
+            self._say_refusal(inner, coordinator, (bad.code,), turn)
+            return
+        if wallet.charter.participant(self._me) not in subject.route.nodes:
+            self._say_refusal(inner, coordinator, ("request-leaf",), turn)
+            return
+        if not may_ask(self._roster, self._judge, subject):
+            self._say_refusal(inner, coordinator, ("request-stranger",), turn)
+            return
+        ticket = self._tickets.take(subject, inner, turn)
+        self.judge_again(ticket, turn)
+        if not silently:
+            self.speak(ticket, coordinator, turn)
+
+    def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        """Say the first verdict on a request, and ask the owner what is theirs to decide."""
+        self.say_verdict(ticket, coordinator, turn)
+        if ticket.judgement.asks_owner:
+            turn.ask(self.question(ticket))
+
+    def _say_refusal(
+        self,
+        inner: Letter,
+        coordinator: bytes,
+        codes: tuple[str, ...],
+        turn: Turn,
+        spend_id: bytes = NO_ID,
+        policy_digest: bytes = NO_ID,
+    ) -> None:
+        """A request that cannot be read, is about nothing known here (it leaves no trace), or has ended: say so."""
+        verdict = Verdict(
+            decision=Decision.REFUSE,
+            codes=codes[:MAX_CODES],
+            spend_id=spend_id,
+            policy_digest=policy_digest,
+            lineage=turn.lineage,
+            chain_height=turn.head.height,
+            chain_head=turn.head.hash,
+            need_nodes=0,
+            roles=(),
+            never_only=(),
+            policies=(),
+            expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
+        )
+        turn.tell_of(inner.header, Kind.VERDICT, coordinator, verdict)
+
+    def _busy(self, inner: Letter, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
+        turn.tell_of(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))
+
+    def _repeat(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        self.judge_again(ticket, turn)
+        self.say_verdict(ticket, coordinator, turn)
+
+    def judge_again(self, ticket: Ticket, turn: Turn) -> None:
+        """Judge with the budget, clock and answers of this moment; a changed judgement is remembered."""
+        if not ticket.live:
+            return
+        subject = ticket.subject
+        held = self._heads.held(subject.wallet.wallet_id)
+        if held is not None:  # nothing of it is remembered: it is no judgement of the request
+            ticket.judgement = held
+            self.drop_nonces(ticket)
+            return
+        before = ticket.judgement
+        if self._tickets.commitments.serve_another(subject):
+            digest = self._judge.digest_for(subject.wallet.wallet_id)
+            ticket.judgement = Judgement.refusal((NONCES_USED,), digest)
+        else:
+            words = self._tickets.words(ticket, turn.now.wall_ms)
+            ticket.judgement = self._judge.judge(subject, words, turn.now)
+            self._carry_out(ticket, turn)
+        if ticket.judgement.decision is Decision.REFUSE and ticket.state is State.OPEN:
+            self.drop_nonces(ticket)
+        if ticket.judged is not None and ticket.judgement.same_as(before):
+            return
+        keep_facts(ticket, turn)
+        turn.note(
+            JudgedKept(
+                turn.now.wall_ms,
+                subject.request_id,
+                subject.spend_id,
+                int(ticket.judgement.decision),
+                ticket.judgement.codes,
+                ticket.judgement.policy_digest,
+            ),
+            subject.wallet.wallet_id,
+        )
+
+    def _carry_out(self, ticket: Ticket, turn: Turn) -> None:
+        """What a judgement does beside deciding: it starts a wait, tells the owner, freezes the wallet."""
+        judgement, subject = ticket.judgement, ticket.subject
+        wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
+        # In doubt the policy's time may lie days behind, and those would count once it is confirmed.
+        if self._tickets.starts_waiting(ticket) and not self._judge.clock_in_doubt:
+            turn.note(WaitKept(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
+        for notice in self._tickets.untold(ticket):
+            turn.note(NoticeKept(now_ms, subject.request_id, notice), wallet_id)
+            turn.notify(Notice(subject.request_id, subject.wallet.charter.name, notice))
+        if judgement.approves:
+            keep_swaps(self._judge, subject, turn, is_signed=False)
+        if judgement.shadow is not None:
+            turn.note(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
+        if judgement.freezes and not self._judge.holds.own(wallet_id):
+            turn.note(FrozenKept(now_ms, "a rule of the policy froze it"), wallet_id)
+
+    def say_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        """Say the verdict of this moment and, with an approval, the nonces that go with it."""
+        subject, judgement = ticket.subject, ticket.judgement
+        if ticket.state is State.CLOSED:
+            judgement = Judgement.refusal(("request-expired",), judgement.policy_digest)
+        demands = judgement.conditions
+        ticket.verdict_until_ms = min(turn.now.wall_ms + VERDICT_LIFE_MS, ticket.expires_at_ms)
+        if ticket.state is State.MAY_BE_SIGNED:
+            ticket.verdict_until_ms = turn.now.wall_ms + VERDICT_LIFE_MS
+        tell(
+            Kind.VERDICT,
+            Verdict(
+                decision=judgement.decision,
+                codes=judgement.codes[:MAX_CODES],
+                spend_id=subject.spend_id,
+                policy_digest=judgement.policy_digest,
+                lineage=turn.lineage,
+                chain_height=turn.head.height,
+                chain_head=turn.head.hash,
+                need_nodes=demands.need_nodes,
+                roles=demands.roles,
+                never_only=tuple(tuple(sorted(roles)) for roles in demands.never_only),
+                policies=tuple((role, tuple(sorted(digests))) for role, digests in demands.policies),
+                expires_at_ms=ticket.verdict_until_ms,
+            ),
+            ticket,
+            coordinator,
+            turn,
+        )
+        if ticket.live and judgement.approves:
+            self._say_nonces(ticket, coordinator, turn)
+
+    def _say_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        subject = ticket.subject
+        batch = ticket.batches.get(coordinator)
+        if batch is None or batch.expires_at_ms <= turn.now.wall_ms:
+            pubnonces = self._vault.nonces(
+                subject.wallet,
+                subject.route.name,
+                nonces_of(subject.request_id, coordinator),
+                subject.count,
+                subject.fixed_tasks,
+                turn.random(),
+            )
+            batch = ticket.batches[coordinator] = Batch(pubnonces, turn.now.wall_ms + NONCE_LIFE_MS)
+        tell(Kind.NONCES, Nonces(batch.pubnonces, batch.expires_at_ms), ticket, coordinator, turn)
+
+    def nonces(self, letter: Letter, turn: Turn) -> None:
+        """Fresh nonces under a standing approval, or the same live ones; else a verdict, or that they are gone."""
+        ticket = self._tickets.of(letter)
+        if not ticket.live or ticket.exhausted(letter.header.sender, len(self._roster.coordinators)):
+            gone(letter, "nonces-closed", turn)
+            return
+        self.judge_again(ticket, turn)
+        if not ticket.judgement.approves:
+            self.say_verdict(ticket, letter.header.sender, turn)
+            return
+        if ticket.verdict_until_ms < turn.now.wall_ms + NONCE_LIFE_MS:
+            self.say_verdict(ticket, letter.header.sender, turn)
+            return
+        self._say_nonces(ticket, letter.header.sender, turn)
+
+    # What the owner says, and what time brings.
+
+    def answer(self, answer: Answer, turn: Turn) -> Judgement:
+        """The owner's answer to a request; raises ValueError when there is nothing left to answer."""
+        request_id, yes, number = answer.subject, answer.yes, answer.number
+        ticket = self._tickets.whole[request_id]
+        said = self._tickets.words(ticket, turn.now.wall_ms).owner
+        refused_by_owner = ticket.state is State.REFUSED and said is not None and not said.yes
+        if ticket.state is not State.OPEN and not refused_by_owner:
+            raise ValueError(f"the request is {ticket.state}: there is nothing left to answer")
+        if ticket.expires_at_ms < turn.now.wall_ms:
+            raise ValueError("the request has expired")
+        subject = ticket.subject
+        matched = number == request_number(request_id)
+        if number and not matched:
+            raise ValueError(
+                "the number is not the one that the asking device shows: is this the right request?"
+            )
+        was_approved = ticket.judgement.approves
+        policy_ms = self._judge.budget_time(turn.now)
+        kept = UnlockedAnswerKept if answer.unlocked else AnswerKept
+        word = kept(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
+        turn.note(word, subject.wallet.wallet_id)
+        self.judge_again(ticket, turn)
+        if not ticket.judgement.approves:
+            self.drop_nonces(ticket)
+        for coordinator in turn.coordinators:
+            if was_approved and not yes:
+                tell(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
+            self.say_verdict(ticket, coordinator, turn)
+        for other in self._tickets.live():  # the answer is to the spend, however often it was asked for
+            if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
+                self.again(other, turn, "owner-refused")
+        return ticket.judgement
+
+    def tick(self, turn: Turn) -> int | None:
+        """Renew standing approvals, drop old nonces, close what expired; the wall time when to come again."""
+        self._tickets.sweep(turn.now.wall_ms)
+        due: list[int] = []
+        for ticket in self._tickets.live():
+            for coordinator, batch in list(ticket.batches.items()):
+                if batch.expires_at_ms <= turn.now.wall_ms:
+                    self.drop_nonces(ticket, coordinator)
+                else:
+                    due.append(batch.expires_at_ms)
+            if ticket.state is State.OPEN and ticket.expires_at_ms < turn.now.wall_ms:
+                self._close(ticket, "request-expired", turn)
+                continue
+            if ticket.state is State.MAY_BE_SIGNED:
+                continue  # it never expires, so nothing is due
+            due.append(ticket.expires_at_ms + 1)
+            due += self._keep_up(ticket, turn)
+        return min(due, default=None)
+
+    def _keep_up(self, ticket: Ticket, turn: Turn) -> list[int]:
+        """Renew an approval, or judge again what has waited long enough; when, on the wall clock, to come again."""
+        now_ms, until_ms = turn.now.wall_ms, ticket.judgement.wait_until_ms
+        if until_ms is not None:
+            if self._judge.budget_time(turn.now) >= until_ms:
+                self.again(ticket, turn)
+            until_ms = ticket.judgement.wait_until_ms
+        elif ticket.judgement.approves and (
+            ticket.verdict_until_ms - RENEW_BEFORE_MS <= now_ms < ticket.expires_at_ms - RENEW_BEFORE_MS
+        ):
+            self.again(ticket, turn)
+        due = [] if until_ms is None else [now_ms + max(1, until_ms - self._judge.budget_time(turn.now))]
+        if ticket.judgement.approves:
+            due.append(max(now_ms + 1000, ticket.verdict_until_ms - RENEW_BEFORE_MS))
+        return due
+
+    def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
+        """Judge again and say so; an approval that is none any more is withdrawn, with its nonces, and with `why`."""
+        was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
+        self.judge_again(ticket, turn)
+        if was_approved and not ticket.judgement.approves:
+            self.drop_nonces(ticket)
+        for coordinator in turn.coordinators:
+            if was_approved and not ticket.judgement.approves:
+                tell(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
+            self.say_verdict(ticket, coordinator, turn)
+        if ticket.judgement.asks_owner and not asked:
+            turn.ask(self.question(ticket))
+
+    def judge_all(self, turn: Turn, *, quietly: bool = False) -> None:
+        """Judge everything that is open again, at once: the policy, a freeze or what people say has changed.
+
+        `quietly` says only what is judged otherwise now: a new block comes often, and concerns few.
+        """
+        for ticket in self._tickets.live():
+            if ticket.judgement.decision is not Decision.REFUSE and not (
+                quietly and self._stands(ticket, turn)
+            ):
+                self.again(ticket, turn)
+
+    def _stands(self, ticket: Ticket, turn: Turn) -> bool:
+        words = self._tickets.words(ticket, turn.now.wall_ms)
+        return ticket.judgement.same_as(self._judge.judge(ticket.subject, words, turn.now))
+
+    def question(self, ticket: Ticket) -> Question:
+        """What the owner is asked about a request, in words."""
+        name = ticket.subject.wallet.charter.name
+        return Question(ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms)
+
+    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+        """Every request that waits for the owner; one that was only given again, in its newest form."""
+        waiting = {
+            (ticket.subject.spend_id, ticket.invoices, ticket.subject.client, ticket.subject.note): ticket
+            for ticket in self._tickets.live()
+            if ticket.state is State.OPEN and ticket.expires_at_ms >= wall_ms and ticket.judgement.asks_owner
+        }
+        return tuple(map(self.question, waiting.values()))
+
+    # Small things.
+
+    def _close(self, ticket: Ticket, code: str, turn: Turn) -> None:
+        self.drop_nonces(ticket)
+        turn.note(ClosedKept(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
+
+    def drop_nonces(self, ticket: Ticket, *coordinators: bytes) -> None:
+        """Destroy the nonces of a request, if there are any: those that these were given, or all."""
+        for coordinator in coordinators or tuple(ticket.batches):
+            ticket.batches.pop(coordinator, None)
+            self._vault.forget(ticket.wallet.wallet_id, nonces_of(ticket.request_id, coordinator))

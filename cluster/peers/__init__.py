@@ -1,0 +1,1 @@
+"""What nodes vouch for to each other: record chains, lives, clocks."""

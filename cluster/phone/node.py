@@ -1,0 +1,238 @@
+"""A phone's node: the same machine as everywhere, with a share that its owner lends it for each yes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from msgspec import Struct, to_builtins
+
+from cluster.errors import AuthenticationError
+from cluster.keys.seed import Seed
+from cluster.letters.codec import decode, encode
+from cluster.letters.types import Bytes32, SignedLetter
+from cluster.machine.step import Now, Step
+from cluster.node.node import Node
+from cluster.node.plans import Stage
+from cluster.owner.facts import called, text_of
+from cluster.owner.node_desk import NodeDesk
+from cluster.owner.proofs import proof_of
+from cluster.phone.others import Others, is_verdict
+from cluster.phone.parcel import Papers
+from cluster.phone.running import SIGNATURE_BYTES, Running
+from cluster.phone.vault import AskingJudge, LentVault, locked
+from cluster.phone.world import Journal, World
+from cluster.records.chain import GENESIS, NO_ANCHOR, Anchored, Head
+from cluster.records.listed import Listed
+from cluster.records.snapshots import EVERY
+from cluster.requests.subject import request_number
+from cluster.roster.roster import Roster, digest
+from cluster.settings.files import profile_of_texts
+from cluster.wallets.wallet import Wallet
+from curve import blind
+
+__all__ = ["ANCHOR", "LENT_MS", "PhoneNode", "new_anchor"]
+
+LENT_MS = 5 * 60_000
+"""So long a share stays for a payment that its owner said yes to, and that others have not signed yet."""
+
+HELD_MS = 2 * 60_000
+"""So long it stays for a drill."""
+
+ADDRESSES_AT_ONCE = 5
+
+ANCHOR = "anchor"
+
+_MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
+
+
+class AnchorKept(Struct, array_like=True, frozen=True):
+    """How far the records had come: with it a phone that restarts all day signs without waiting for its peers."""
+
+    lineage: int
+    height: int
+    head: Bytes32
+
+
+def new_anchor() -> dict[str, bytes]:
+    """The anchor of a chain that is still to be made."""
+    return {ANCHOR: encode(AnchorKept(0, 0, GENESIS))}
+
+
+def _anchored(journal: Journal) -> Anchored:
+    raw = journal.things.get(ANCHOR)
+    if not raw:
+        return NO_ANCHOR
+    kept = decode(raw, AnchorKept)
+    return Anchored(Head(kept.height, kept.head), kept.lineage, "")
+
+
+class PhoneNode:
+    """A running node; its identity key stays while it runs, its seed does not."""
+
+    def __init__(
+        self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: World
+    ) -> None:
+        """Read the records again; `seed` is left to the caller."""
+        blind(world.random(32))
+        keys = seed.keys(roster.network)
+        self.identity = keys.identity()
+        self.roster = roster
+        self._world = world
+        self._lent: Seed | None = None
+        self._lent_until_ms = 0
+        self._borrowers = 0
+        self._held_until_ms = 0
+        self._others = Others(roster)
+        self._roster_exact = roster_exact
+        self.sealing_key = keys.sealing_key()
+        self._vault = LentVault(locked, keys.sealing_key())
+        records = Listed(journal.records)
+        judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
+        judge.vault = self._vault
+        self.node = Node(
+            roster=roster,
+            roster_digest=digest(roster_exact),
+            identity=self.identity,
+            boot_id=world.random(16),
+            vault=self._vault,
+            judge=judge,
+            records=records,
+            anchored=_anchored(journal),
+        )
+        self._desk = NodeDesk(self.node, roster_exact, judge, lambda: journal.records)
+        self._journal = journal
+        self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)
+
+    async def start(self) -> None:
+        """The first step; and where very much was remembered, put away what has ended."""
+        await self.running.do(self.node.start)
+        since = next(
+            (n for n, one in enumerate(reversed(self._journal.records)) if one.kind == "snapshot"), None
+        )
+        if (len(self._journal.records) if since is None else since) > EVERY:
+            await self.running.do(self.node.snapshot)
+
+    async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
+        """One of the owner's requests, as any node's control socket takes it.
+
+        With the seed it carries the owner's proof, and the share is there for what follows from it. The seed is ours
+        from here on.
+        """
+        if seed is None:
+            if request.get("do") == "others":
+                return {"others": self._others.of(text_of(request, "id"))}
+            if request.get("do") == "copy":
+                raise AuthenticationError("to confirm a copy takes this phone's passkey")
+            return await self._answered(request)
+        with self.lent(seed):
+            if request.get("do") == "lend":
+                self._held_until_ms = self._world.now().monotonic_ms + HELD_MS
+                await self.running.do(self.node.heed_vault)
+                return {"lent_ms": HELD_MS}
+            if request.get("do") == "copy":
+                wallet = called(text_of(request, "wallet"), self.wallets)
+                request = {
+                    "do": "copy",
+                    "wallet_id": wallet.wallet_id.hex(),
+                    "acknowledgement": wallet.acknowledgement.hex(),
+                }
+            return await self._proven(request)
+
+    async def approve_typed(self, request_id: bytes) -> None:
+        """The yes to a payment typed here, while the seed is lent; with its number, as this is the asking screen."""
+        await self._proven(
+            {"do": "answer", "id": request_id.hex(), "yes": True, "number": request_number(request_id)}
+        )
+
+    async def _proven(self, request: Mapping[str, object]) -> dict[str, object]:
+        challenge = await self._answered({"do": "challenge"})
+        return await self._answered(proof_of({**request, **challenge}, self.identity.sign))
+
+    async def letter(self, message: bytes) -> None:
+        """The line brought a letter for the node, or a copy of what another node said."""
+        signature, letter = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
+        if not is_verdict(letter):
+            await self.running.letter(message)
+        elif self._others.hear(SignedLetter(letter, signature)):
+            self._world.tell("step", {})
+
+    @property
+    def wallets(self) -> list[Wallet]:
+        """Those of which it has a share."""
+        return list(self.node.keygen.wallets.values())
+
+    async def papers(self) -> Papers:
+        """What it would need after a loss, beside its seed."""
+        files = [await self._answered({"do": "backup", "wallet": one.charter.name}) for one in self.wallets]
+        policies = [
+            (place, one.text, one.base) for place, one in sorted(self.node.policies.profiles.kept.items())
+        ]
+        used = tuple((one.wallet_id, *one.next_indexes) for one in self.wallets)
+        return Papers(self._roster_exact, tuple(str(one["file"]) for one in files), tuple(policies), used)
+
+    @contextmanager
+    def lent(self, seed: Seed) -> Iterator[None]:
+        """Take the shares out of the seed, for this block and for what is approved in it.
+
+        AuthenticationError when the seed is another device's.
+        """
+        if seed.keys(self.roster.network).identity().public != self.identity.public:
+            seed.wipe()
+            raise AuthenticationError("this seed is not this phone's")
+        if self._lent is None:
+            self._lent = seed
+            self._vault.lend(seed.keys(self.roster.network).secrets)
+        else:
+            seed.wipe()
+        self._borrowers += 1
+        try:
+            yield
+        finally:
+            self._borrowers -= 1
+            self._lent_until_ms = self._world.now().monotonic_ms + LENT_MS
+
+    async def take_back(self) -> None:
+        """Forget seed, shares and nonces; what was approved and is not signed yet takes another yes."""
+        if self._lent is None:
+            return
+        self._vault.take_back()
+        self._lent.wipe()
+        self._lent = None
+        await self.running.do(self.node.heed_vault)
+
+    async def tick(self) -> int:
+        """Time has passed: give the share back once nothing needs it, and derive addresses ahead."""
+        if self._lent is not None and not self._needs_share():
+            await self.take_back()
+        again_ms = await self.running.tick()
+        is_deriving = any(
+            wallet.public.look_ahead(
+                ADDRESSES_AT_ONCE, next_receive=wallet.next_receive, next_change=wallet.next_change
+            )
+            for wallet in self.node.keygen.wallets.values()
+        )
+        return 1 if is_deriving else again_ms
+
+    def _needs_share(self) -> bool:
+        if self._borrowers or any(plan.stage in _MAKING for plan in self.node.keygen.plans.values()):
+            return True
+        if self._world.now().monotonic_ms < self._held_until_ms:
+            return True
+        is_approved = any(ticket.judgement.approves for ticket in self.node.signing.tickets.live())
+        return is_approved and self._world.now().monotonic_ms < self._lent_until_ms
+
+    async def _answered(self, request: Mapping[str, object]) -> dict[str, object]:
+        def act(now: Now, entropy: bytes) -> tuple[object, Step | None]:
+            return self._desk.handle(request, now, entropy)
+
+        found = to_builtins(await self.running.answer(act))
+        assert isinstance(found, dict)
+        return found
+
+    def _anchor(self) -> dict[str, bytes]:
+        """Moves with each commit, but never while it is in question whether this chain is the newest."""
+        if not self.node.heads.settled:
+            return {}
+        head = self.node.head
+        return {ANCHOR: encode(AnchorKept(self.node.heads.lineage, head.height, head.hash))}

@@ -1,0 +1,162 @@
+"""Paying from a phone: the first device drafts, and the phone's yes covers the very spend that it read and showed."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from cluster.errors import PeerError, StateError
+from cluster.keys.seed import Seed
+from cluster.letters.codec import decode, encode
+from cluster.letters.kinds import NO_ID, Request
+from cluster.node.ticket import State
+from cluster.owner.facts import called
+from cluster.owner.screens import invoices_of
+from cluster.phone.node import PhoneNode
+from cluster.phone.person import PhonePerson
+from cluster.phone.typed import Typed
+from cluster.phone.world import Journal, World
+from cluster.records.journal import JudgedKept, SignedKept, read
+from cluster.requests.errands import (
+    Draw,
+    Drawn,
+    Errand,
+    Holdings,
+    Look,
+    Pay,
+    Taken,
+    Wanted,
+    read_result,
+    write_errand,
+)
+from cluster.requests.subject import BadRequest, Subject, describe
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Unusual
+from taproot import payee_text
+
+__all__ = ["Paying"]
+
+HOLDINGS = "holdings/"
+"""Before a wallet's id: where the journal has what was last heard of it."""
+
+PATIENCE_MS = 30_000
+"""So long a yes waits for its request. One that comes later is asked about like any other."""
+
+Facts = dict[str, object]
+
+
+class HoldingsKept(Struct, array_like=True, frozen=True):
+    """What the first device said, and when by this phone's clock."""
+
+    at_ms: int
+    said: Holdings
+
+
+@dataclass(slots=True)
+class Paying:
+    """The errands of a running phone; `carry` takes one to the first device."""
+
+    running: PhoneNode | PhonePerson
+    journal: Journal
+    world: World
+    carry: Callable[[bytes], Awaitable[bytes]]
+    _shown: tuple[Subject, bytes] | None = None
+
+    async def holdings(self, name: str, *, fresh: bool) -> Facts:
+        """Balance and history as they were last heard, or as they are now; empty where nothing was ever heard."""
+        wallet = called(name, self.running.wallets)
+        key = HOLDINGS + wallet.wallet_id.hex()
+        if fresh:
+            _, said = await self._ask(wallet, Look(), Holdings)
+            await self.journal.commit(things={key: encode(HoldingsKept(self.world.now().wall_ms, said))})
+        if key not in self.journal.things:
+            return {}
+        kept = decode(self.journal.things[key], HoldingsKept)
+        return {
+            **asdict(kept.said),
+            "history": [asdict(one) for one in kept.said.history],
+            "at_ms": kept.at_ms,
+        }
+
+    async def draft(self, name: str, to: str, amount: str, within: int) -> Facts:
+        """Have it drafted, and read the draft here; what the owner is to look at."""
+        self._shown = None
+        wallet = called(name, self.running.wallets)
+        typed = Typed.read(to, amount, wallet.public.network)
+        client, drawn = await self._ask(wallet, Draw(typed.to, typed.sats, within), Drawn)
+        try:
+            subject = describe(wallet, Request(drawn.psbt, "", NO_ID, None, ""), client)
+        except BadRequest as bad:
+            raise PeerError(f"the first device's draft cannot be used: {bad}") from None
+        spend = subject.spend
+        paid = typed.check(spend)
+        self._shown = subject, drawn.token
+        return {
+            "spend": subject.spend_id.hex(),
+            "wallet": name,
+            "payments": [{"to": payee_text(paid.payee, spend.network), "amount_sats": paid.amount_sats}],
+            "invoices": [asdict(one) for one in invoices_of(spend)],
+            "sent_sats": paid.amount_sats,
+            "fee_sats": spend.fee_sats,
+            "change_sats": spend.change_sats + spend.sent_sats - paid.amount_sats,
+            "warnings": list(Unusual.of(spend, ()).lines()),
+            "paid_s": max(drawn.paid_s, self._signed_s(typed, subject)),
+        }
+
+    def _signed_s(self, typed: Typed, subject: Subject) -> int:
+        """When this phone last signed the same from other coins, or 0: the first device could call that one failed."""
+        coins = {(one.outpoint.txid, one.outpoint.vout) for one in subject.spend.inputs}
+        for kept in (read(one) for one in reversed(self.journal.records) if one.kind == "signed"):
+            assert isinstance(kept, SignedKept)
+            if (typed.script, typed.sats) in kept.payments and coins.isdisjoint(kept.outpoints):
+                return kept.at_ms // 1000
+        return 0
+
+    async def pay(self, spend_id: str, seed: Seed) -> Facts:
+        """The owner's yes to the draft that was shown; the id of its request, if that came in time. Takes the seed."""
+        node, shown, self._shown = self.running, self._shown, None
+        if shown is None or shown[0].spend_id.hex() != spend_id or not isinstance(node, PhoneNode):
+            seed.wipe()
+            raise StateError("This draft is not the newest: go back, and try again.")
+        subject, token = shown
+        since = len(self.journal.records)
+        with node.lent(seed):
+            try:
+                await self._ask(subject.wallet, Pay(token), Taken)
+            except PeerError as error:
+                raise PeerError(
+                    f"{error}. It may have begun all the same: look at the history before you pay anew"
+                ) from None
+            request_id = await self._request(node, subject.spend_id, since)
+            ticket = node.node.ticket(request_id)
+            if ticket is not None and ticket.state in {State.OPEN, State.REFUSED}:
+                with suppress(StateError):  # the others have signed it meanwhile, or the policy refused it
+                    await node.approve_typed(request_id)
+        return {"id": request_id.hex()}
+
+    async def _request(self, node: PhoneNode, spend_id: bytes, since: int) -> bytes:
+        """The request for a spend: one that is open, that the owner refused, or that came after so many records."""
+        end_ms = self.world.now().monotonic_ms + PATIENCE_MS
+        while self.world.now().monotonic_ms < end_ms:
+            tickets, now_ms = node.node.signing.tickets, self.world.now().wall_ms
+            live = [one.subject for one in tickets.live()]
+            refused = [
+                one.subject for one in tickets.whole.values() if one.said_no and one.expires_at_ms >= now_ms
+            ]
+            judged = [read(one) for one in self.journal.records[since:] if one.kind == "judged"]
+            for one in (*live, *judged, *refused):
+                if isinstance(one, Subject | JudgedKept) and one.spend_id == spend_id:
+                    return one.request_id
+            await self.world.pause(50)
+        return b""
+
+    async def _ask(self, wallet: Wallet, wish: Look | Draw | Pay, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        roster = self.running.roster
+        question = write_errand(
+            Errand(wallet.wallet_id, self.world.random(16), wish), self.running.identity, roster
+        )
+        return read_result(await self.carry(question), question, roster, kind)

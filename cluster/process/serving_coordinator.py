@@ -1,0 +1,188 @@
+"""Puts a running coordinator together from its data directory, and runs it: its composition root."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from cluster.coordinator.plans import Stage
+from cluster.errors import StateError
+from cluster.keys.seed import Keys
+from cluster.letters.kinds import NO_ID, SignedLetter
+from cluster.owner.evidence import EvidenceDesk, Held
+from cluster.process.committing import Committing
+from cluster.process.control_socket import ControlServer
+from cluster.process.driver import Driver, system_clock
+from cluster.process.idle import put_away, verify_rest
+from cluster.process.party import Party
+from cluster.process.serving import (
+    Ready,
+    Serving,
+    answers,
+    first_of,
+    looking_ahead,
+    run_until_told,
+    sensible_records,
+    set_quota,
+    transcript_at,
+)
+from cluster.storage.archive import Archive
+from cluster.transport import (
+    BothLinks,
+    CoordinatorEndpoint,
+    CoordinatorLinks,
+    Links,
+    listening_at,
+)
+from cluster.wallets.backup import backup_of
+
+if TYPE_CHECKING:  # no process loads the machine of another role, or what it may do without
+    from cluster.coordinator.coordinator import Coordinator
+
+__all__ = ["Beside", "PhoneLinks", "serve_coordinator"]
+
+
+LOOK_MS = 1_000
+"""How often is looked whose word is missing."""
+
+
+class PhoneLinks(Links, Protocol):
+    """The connections of phones (`cluster.door`), which this room does not know."""
+
+    where: str
+
+    def show(self, letters_for: Callable[[bytes], Sequence[SignedLetter]]) -> None:
+        """Give each phone copies of what others said."""
+
+    def facts(self) -> dict[str, object]:
+        """What `assent status` shows of them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Beside:
+    """What a coordinator may have beside its ordinary line: phones, and a bell at those whose word is missing."""
+
+    phones: PhoneLinks | None
+    ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
+
+
+def serve_coordinator(
+    party: Party,
+    keys: Keys,
+    ready: Serving,
+    *,
+    on_record: Callable[[Sequence[str]], None] = lambda kinds: None,
+    transcript: Path | None = None,
+    beside: Callable[[], AbstractContextManager[Beside]] | None = None,
+) -> int:
+    """Run a coordinator until it is told to stop; the number of the signal that did, or 0.
+
+    With a `transcript` every letter it hears and says is appended to that file. `beside` opens what it has beside it.
+    """
+    from cluster.owner.coordinator_desk import CoordinatorDesk
+
+    roster = party.need_roster()
+    entry = roster.coordinator(party.part.identity)
+    assert entry is not None  # own_entry() found it when the roster was accepted
+    peers = {peer.identity: peer for peer in (*roster.nodes, *roster.clients, *roster.people)}
+    with ExitStack() as stack:
+        archive = stack.enter_context(closing(Archive(party.store)))
+        coordinator = _coordinator(party, keys, archive)
+        set_quota(coordinator.signing.jobs, party)
+        desk = CoordinatorDesk(coordinator, entry.identity, party.roster_exact)
+        endpoint = CoordinatorEndpoint(
+            party.config.bind or listening_at(entry.endpoint),
+            keys.transport().secret,
+            {peer.transport: peer.name for peer in peers.values()},
+            endpoint=entry.endpoint,
+        )
+        stack.callback(endpoint.close)
+        links: Links = CoordinatorLinks(
+            endpoint, {identity: peer.transport for identity, peer in peers.items()}
+        )
+        more = None if beside is None else stack.enter_context(beside())
+        door = None if more is None else more.phones
+        if door is not None:
+            links = BothLinks(door, links)
+        memory = Committing(party.store, on_record)
+        driver = Driver(
+            coordinator,
+            memory,
+            links,
+            on_carried=memory.tell,
+            on_turn=(lambda: None) if more is None else _ringing(coordinator, more),
+            idle=first_of(
+                looking_ahead(coordinator.keygen.wallets),
+                lambda: put_away(archive, coordinator, driver),
+                lambda: verify_rest(party.store, _stop),
+            ),
+            transcript=transcript_at(transcript, entry.identity, stack),
+        )
+
+        def counters() -> dict[str, object]:
+            counted = endpoint.counters
+            traffic = {name: getattr(counted, name) for name in counted.__slots__}
+            return {"traffic": traffic, **({} if door is None else {"door": door.facts()})}
+
+        others = {"evidence": _evidence_of_coordinator(party, coordinator).handle}
+        handler = answers(driver, desk, counters, others)
+        where = (endpoint.address, *(() if door is None else (door.where,)))
+        up = Ready("coordinator", party.config.name, roster.network, where)
+        return run_until_told(driver, ControlServer(party.place.control_socket, handler), lambda: ready(up))
+
+
+def _ringing(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
+    """Now and then, says whose word is missing, and shows phones what the others said."""
+    from cluster.coordinator.awaited import awaited, said_by_others
+
+    due_ms = 0
+
+    def look() -> None:
+        nonlocal due_ms
+        now = system_clock()
+        if now.monotonic_ms >= due_ms:
+            due_ms = now.monotonic_ms + LOOK_MS
+            beside.ring(awaited(coordinator, now))
+            if beside.phones is not None:
+                beside.phones.show(lambda phone: said_by_others(coordinator, phone))
+
+    return look
+
+
+def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
+    """The machine of a coordinator, over its records."""
+    from cluster.coordinator.coordinator import Coordinator
+
+    with sensible_records(party):
+        return Coordinator(
+            roster=party.need_roster(),
+            roster_digest=party.roster_digest,
+            identity=keys.identity(),
+            boot_id=os.urandom(16),
+            records=archive,
+        )
+
+
+def _stop(what: str) -> None:
+    """A coordinator with an altered chain ends, as it would not have started with it."""
+    raise StateError(what)
+
+
+def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceDesk:
+    """What a coordinator can prove, with the wallets that it has."""
+
+    def held(wallet_id: bytes) -> Held | None:
+        wallets = coordinator.keygen.wallets
+        for making in coordinator.keygen.makings.values():
+            if wallet_id in {NO_ID, making.charter.wallet_id} and making.stage == Stage.COMPLETE:
+                acks = tuple(making.acks[i] for i in range(making.charter.n))
+                wallet = wallets[making.charter.wallet_id]
+                backup = backup_of(party.roster_exact, wallet, making.exact, acks, wallets.values())
+                return Held(wallet, backup)
+        return None
+
+    return EvidenceDesk(lambda: party.records, party.need_roster(), held)

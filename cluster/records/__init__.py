@@ -1,0 +1,1 @@
+"""What a machine remembers: one struct for each kind of record, in a chain."""

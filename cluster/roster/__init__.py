@@ -1,0 +1,1 @@
+"""Who exists: nodes, coordinators, clients and people, in one signed list."""

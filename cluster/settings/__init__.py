@@ -1,0 +1,1 @@
+"""The files that a person writes: strict YAML, typed settings, time zones."""

@@ -1,0 +1,34 @@
+"""The files a person writes: from the disk to a tree that knows its lines.
+
+What of YAML is read, and why no more, stands in `cluster.settings.strict_yaml`.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.errors import StateError, one_line
+from cluster.settings.brought import read_brought
+from cluster.settings.strict_yaml import MAX_FILE_BYTES, SettingsError, parse_settings
+from policy.profile.tree import Node
+
+__all__ = ["load_settings", "read_settings_text"]
+
+
+def load_settings(path: Path) -> Node:
+    """The tree of a settings file; SettingsError when there is none or it is not as it must be."""
+    return parse_settings(read_settings_text(path), str(path))
+
+
+def read_settings_text(path: Path) -> str:
+    """A settings file's text, bounded; SettingsError when it cannot be read or is not UTF-8."""
+    name = str(path)
+    try:
+        raw = read_brought(path, max_bytes=MAX_FILE_BYTES)
+    except StateError as fault:
+        raise SettingsError(name, 0, "", str(fault).removeprefix(one_line(f"{name}: "))) from None
+    try:
+        return raw.decode("utf-8")
+    except UnicodeDecodeError as fault:
+        line = raw.count(b"\n", 0, fault.start) + 1
+        raise SettingsError(name, line, "", "is not UTF-8 text; save the file as UTF-8") from None

@@ -1,0 +1,28 @@
+"""`python -m phone.build [FOLDER]`: makes the phone's page there."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from phone.build.inputs import ROOT, BuildError, fetched
+from phone.build.library import library
+from phone.build.page import build
+
+
+def main() -> None:
+    """Build, and say which release it became and how much a phone downloads."""
+    page = Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "build" / "phone"
+    try:
+        inputs = fetched()
+        release = build(inputs, library(inputs), page)
+    except BuildError as error:
+        sys.exit(f"phone: {error}")
+    files = [
+        file for file in page.rglob("*") if file.is_file() and not file.with_name(f"{file.name}.gz").exists()
+    ]
+    size = sum(file.stat().st_size for file in files)
+    print(f"{page}: release {release}, {size / 1e6:.1f} MB to download")
+
+
+main()

@@ -1,0 +1,159 @@
+"""Puts the page together: the phone's Python, what it runs, what people see, and a list of it all by hash."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import json
+import shutil
+import zipfile
+from importlib.metadata import distribution
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.joining.planning import SET_UPS
+from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
+
+OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy")
+PURE = (
+    "bip39-slip39",
+    "btclib",
+    "btclib-secp256k1",
+    "btclib-wallet",
+    "ecc",
+    "mnemonic",
+    "pyyaml",
+    "segno",
+    "typing-extensions",
+    "tzdata",
+)
+"""Plain Python, as the environment has it from requirements.lock."""
+
+PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
+WALLY = ("wallycore.js", "wallycore.wasm")
+QR = ("index.js", "decode.js")
+SERVICE_WORKER = "sw.js"
+LIST = "files.json"
+
+ZIP_DATE = (1980, 1, 1, 0, 0, 0)
+PACKED_FROM = 4096
+"""From this size on a file also lies there compressed, since not every host does that."""
+
+
+def build(inputs: Inputs, library: Path, page: Path) -> str:
+    """Make the folder of the page anew; the hash that names the release."""
+    packed = _packed(inputs, library)
+    with TemporaryDirectory() as folder:
+        made = Path(folder) / "page"
+        shutil.copytree(HERE.parent / "page", made, ignore=shutil.ignore_patterns("*.md"))
+        (made / "pyodide").mkdir()
+        (made / "wally").mkdir()
+        for file in PYODIDE:
+            shutil.copyfile(inputs.npm / "pyodide" / file, made / "pyodide" / file)
+        for file in WALLY:
+            shutil.copyfile(inputs.npm / "wallycore" / "libwally_wasm" / file, made / "wally" / file)
+        (made / "qr").mkdir()
+        for file in QR:
+            shutil.copyfile(inputs.npm / "qr" / file, made / "qr" / file)
+        lock = json.loads((inputs.npm / "pyodide" / "pyodide-lock.json").read_text(encoding="utf-8"))
+        (made / "pyodide" / "pyodide-lock.json").write_text(
+            json.dumps({**lock, "packages": {}}), encoding="utf-8"
+        )
+        shutil.copyfile(library, made / "libassent.wasm")
+        _zip(packed / "stdlib", made / "pyodide" / "python_stdlib.zip")
+        _zip(packed / "archive", made / "assent.zip")
+        release = _listed(made)
+        shutil.rmtree(page, ignore_errors=True)
+        page.parent.mkdir(parents=True, exist_ok=True)
+        shutil.move(made, page)
+    return release
+
+
+def _packed(inputs: Inputs, library: Path) -> Path:
+    """What Python needs, as byte code; kept, so that a change of the page alone takes seconds."""
+    with TemporaryDirectory() as folder:
+        tree = Path(folder) / "tree"
+        tree.mkdir()
+        lay_out(inputs, tree)
+        exact = hashlib.sha256(library.name.encode() + inputs.npm.parent.name.encode())
+        for file in sorted((*tree.rglob("*"), HERE / "pack.py", HERE / "pack.mjs", HERE / "interpreter.mjs")):
+            if file.is_file():
+                exact.update(str(file.relative_to(tree if tree in file.parents else HERE)).encode())
+                exact.update(hashlib.sha256(file.read_bytes()).digest())
+        place = cache() / f"packed-{exact.hexdigest()[:16]}"
+        if not place.exists():
+            for older in cache().glob("packed-*"):
+                shutil.rmtree(older, ignore_errors=True)
+            with whole(place) as new:
+                run("node", HERE / "pack.mjs", inputs.npm, library, tree, new)
+    return place
+
+
+def lay_out(inputs: Inputs, tree: Path) -> None:
+    """All that Python might import there, as sources: ours, plain packages, compiled ones, and the stand-ins."""
+    for name in OURS:
+        shutil.copytree(ROOT / name, tree / name, ignore=shutil.ignore_patterns("__pycache__", "shipped"))
+    install(PURE, inputs.wheels, tree)
+    shutil.copytree(
+        HERE.parent / "standins", tree, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True
+    )
+    ready = tree / "cluster" / "phone" / "ready"
+    ready.mkdir()
+    for name in sorted({profile for pair in SET_UPS.values() for profile in pair}):
+        shutil.copyfile(ROOT / "configs" / f"{name}.yaml", ready / f"{name}.yaml")
+
+
+def install(pure: tuple[str, ...], wheels: Path, tree: Path) -> None:
+    """Put plain packages of this environment into a tree, and every wheel of a folder."""
+    for name in pure:
+        _copy_installed(name, tree)
+    for wheel in wheels.glob("*.whl"):
+        with zipfile.ZipFile(wheel) as archive:
+            archive.extractall(tree)
+
+
+def _copy_installed(name: str, tree: Path) -> None:
+    installed = distribution(name)
+    for file in installed.files or ():
+        if ".." in file.parts or file.suffix in {".so", ".pyc"}:
+            continue
+        to = tree / file
+        to.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(str(installed.locate_file(file)), to)
+
+
+def _zip(folder: Path, to: Path) -> None:
+    """The same bytes for the same files. Whole it is compressed better, and Python starts sooner."""
+    with zipfile.ZipFile(to, "w") as whole:
+        for file in sorted(folder.rglob("*")):
+            if file.is_file():
+                whole.writestr(
+                    zipfile.ZipInfo(file.relative_to(folder).as_posix(), ZIP_DATE), file.read_bytes()
+                )
+
+
+def write_list(page: Path, *, compress: bool) -> str:
+    """Write the list of files with their hashes; its own hash, which names the release."""
+    files = [file for file in sorted(page.rglob("*")) if file.is_file() and file.name != SERVICE_WORKER]
+    listed = {}
+    for file in files:
+        data = file.read_bytes()
+        name = file.relative_to(page).as_posix()
+        listed[name] = {"sha256": hashlib.sha256(data).hexdigest(), "size": len(data)}
+        if compress and len(data) >= PACKED_FROM:
+            file.with_name(f"{file.name}.gz").write_bytes(gzip.compress(data, 9, mtime=0))
+            listed[name]["packed"] = True
+    text = json.dumps(listed, indent=1, sort_keys=True).encode()
+    (page / LIST).write_bytes(text)
+    return hashlib.sha256(text).hexdigest()
+
+
+def _listed(page: Path) -> str:
+    """Write the list, and its hash into the service worker, which checks every file."""
+    release = write_list(page, compress=True)
+    worker = page / SERVICE_WORKER
+    source = worker.read_text(encoding="utf-8")
+    if source.count('"RELEASE"') != 1:
+        raise BuildError(f"phone/page/{SERVICE_WORKER} has no place for the release")
+    worker.write_text(source.replace('"RELEASE"', f'"{release}"'), encoding="utf-8")
+    return release

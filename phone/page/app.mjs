@@ -1,0 +1,160 @@
+// The app: which view stands on the screen, and what the views need. No secret stays here.
+import { Chores } from "./chores.mjs";
+import { el, fault, notice, show } from "./dom.mjs";
+import { unlock } from "./passkey.mjs";
+import { Phone } from "./phone.mjs";
+import { installed } from "./release.mjs";
+import { alone } from "./tabs.mjs";
+import { backup } from "./views/backup.mjs";
+import { change, policy } from "./views/policy.mjs";
+import { devices } from "./views/devices.mjs";
+import { frozen, safety } from "./views/safety.mjs";
+import { home } from "./views/home.mjs";
+import { join } from "./views/join.mjs";
+import { limits } from "./views/limits.mjs";
+import { locked } from "./views/locked.mjs";
+import { money } from "./views/money.mjs";
+import { moved } from "./views/moved.mjs";
+import { pay, review } from "./views/pay.mjs";
+import { outcome } from "./views/outcome.mjs";
+import { payment } from "./views/payment.mjs";
+import { proposal } from "./views/proposal.mjs";
+import { receive } from "./views/receive.mjs";
+import { recover } from "./views/recover.mjs";
+import { signed } from "./views/signed.mjs";
+import { tab } from "./views/tab.mjs";
+
+const VIEWS = {
+  backup, change, devices, frozen, home, join, limits, locked, money, moved, outcome, pay, payment, policy, proposal,
+  receive, recover, review, safety, signed,
+};
+
+class App {
+  phone = new Phone();
+  chores = new Chores(() => this.refresh());
+  state;
+  newer;
+  #touched = false;
+  #at = { name: "", args: {} };
+  #looks = 0;
+  #missed = false;
+
+  // Show a view; the phone's own way back leads to the one before.
+  go(name, args = {}, { replace = false } = {}) {
+    const entry = { name, args };
+    if (replace || !this.#at.name) history.replaceState(entry, "");
+    else history.pushState(entry, "");
+    return this.#open(entry);
+  }
+
+  back = () => history.back();
+
+  home = () => this.go("home", {}, { replace: true });
+
+  ask = (request) => this.phone.ask(request);
+
+  // What only the owner may say: face or finger each time.
+  proven = async (request) => {
+    const reply = await this.phone.ask(request, await unlock(this.state.passkey));
+    this.chores.anew();
+    return reply;
+  };
+
+  // Look again after an act.
+  again = () => this.#open(this.#at);
+
+  // Look again, as there is news; but nothing changes under a finger, nor while an act goes on.
+  async refresh() {
+    const isShown = document.body.dataset.view === this.#at.name;
+    this.#missed = !isShown || this.#isBusy();
+    if (VIEWS[this.#at.name]?.live && !this.#missed) await this.#open(this.#at, true);
+  }
+
+  #isBusy = () => this.#touched || Boolean(document.querySelector("main[aria-busy]"));
+
+  // An older look must not cover what a newer one found.
+  async #open(entry, isNews = false) {
+    this.#at = entry;
+    const look = ++this.#looks;
+    const isOld = () => look !== this.#looks;
+    try {
+      const view = await VIEWS[entry.name](this, entry.args, isOld);
+      if (!view || isOld()) return;
+      if (isNews && this.#isBusy()) this.#missed = true;
+      else show({ name: entry.name, isNews, ...view });
+      if (this.#missed) this.refresh();
+    } catch (error) {
+      if (isOld()) return;
+      if (document.body.dataset.view === entry.name) fault(error.message);
+      else show({ name: entry.name, title: "This does not work now", lead: error.message, back: this.back });
+    }
+  }
+
+  async begin() {
+    addEventListener("popstate", ({ state }) => (state ? this.#open(state) : location.reload())); // no state: a link was opened
+    // WebKit keeps a page that was left for the way back, and with it the worker, its keys and its hold on the journal.
+    addEventListener("pagehide", () => this.phone.end());
+    addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
+    addEventListener("acted", () => this.#missed && this.refresh());
+    addEventListener("pointerdown", () => { this.#touched = true; });
+    for (const end of ["pointerup", "pointercancel"]) {
+      addEventListener(end, () => setTimeout(() => { this.#touched = false; if (this.#missed) this.refresh(); }, 100));
+    }
+    this.phone.addEventListener("line", ({ detail }) => {
+      line(detail.up);
+      if (detail.up) this.chores.anew();
+    });
+    this.phone.addEventListener("step", () => this.refresh());
+    this.phone.addEventListener("locked", () => this.lock());
+    setInterval(() => this.refresh(), 10_000); // times that are left go down by themselves
+    if (navigator.standalone === false) return show(tab());
+    await alone(this.phone);
+    show({ name: "starting", title: "Starting…", lead: "The first time this fetches the app; then it starts without the network.", body: [el("progress", { "aria-label": "Starting" })] });
+    await installed((newer) => {
+      this.newer = newer;
+      this.refresh();
+    });
+    await this.start();
+  }
+
+  // The worker from the beginning: at the start, and after the phone was locked.
+  async begun() {
+    this.phone.begin();
+    await this.known();
+  }
+
+  async known() {
+    this.state = await this.phone.act("state");
+    if (this.state.name) document.querySelector("header .who").textContent = this.state.name;
+  }
+
+  async start() {
+    await this.begun();
+    line(false, this.state.stage === "member" ? "locked" : "not joined");
+    if (this.state.stage !== "member") return this.go("join", {}, { replace: true });
+    return this.go("locked", { opens: true }, { replace: true });
+  }
+
+  // Only the worker's end clears its memory.
+  async lock() {
+    this.phone.end();
+    line(false, "locked");
+    await this.go("locked", {}, { replace: true });
+  }
+}
+
+function line(up, words = "no connection") {
+  const said = document.querySelector("#line");
+  said.textContent = up ? "connected" : words;
+  said.className = up ? "up" : "down";
+}
+
+const app = new App();
+app.begin().catch((error) => {
+  line(false);
+  show({
+    name: "stopped",
+    title: "This app does not start",
+    body: [notice("bad", el("p", {}, error.message)), el("p", {}, "Nothing was signed, and nothing was lost.")],
+  });
+});

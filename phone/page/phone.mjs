@@ -1,0 +1,53 @@
+// The line to the worker, in which the node lives. What it says by itself arrives as events.
+export class Phone extends EventTarget {
+  #worker;
+  #waiting = new Map();
+  #count = 0;
+
+  begin() {
+    this.end();
+    this.#worker = new Worker(new URL("worker.mjs", import.meta.url), { type: "module" });
+    this.#worker.onmessage = ({ data }) => this.#hear(data);
+    this.#worker.onerror = () => this.#fail("The app's own process stopped. Close the app and open it again.");
+  }
+
+  end() {
+    this.#worker?.terminate();
+    this.#worker = undefined;
+    this.#fail("The app was locked while this went on.");
+  }
+
+  // A secret leaves this page's memory with the message that carries it.
+  act(act, args = {}) {
+    return new Promise((resolve, reject) => {
+      if (!this.#worker) throw new Error("The app is locked.");
+      const id = ++this.#count;
+      this.#waiting.set(id, { resolve, reject });
+      this.#worker.postMessage({ id, act, ...args }, args.secret ? [args.secret.buffer] : []);
+    });
+  }
+
+  // The same requests and answers as at any node's control socket.
+  async ask(request, secret) {
+    const reply = await this.act("ask", secret ? { request, secret } : { request });
+    if (reply.error) throw new Error(reply.error.text ?? reply.error);
+    return reply;
+  }
+
+  #hear({ id, reply, error, event, ...said }) {
+    if (event) {
+      this.dispatchEvent(new CustomEvent(event, { detail: said }));
+      return;
+    }
+    const waiting = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    if (error === undefined) waiting?.resolve(reply);
+    else waiting?.reject(new Error(error));
+  }
+
+  #fail(text) {
+    const all = [...this.#waiting.values()];
+    this.#waiting.clear();
+    for (const { reject } of all) reject(new Error(text));
+  }
+}

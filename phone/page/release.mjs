@@ -1,0 +1,37 @@
+// The release that runs here. The service worker holds all its files, each checked by its hash before any of it runs,
+// and goes on with them until the owner takes another.
+export async function installed(newer) {
+  if (!navigator.serviceWorker) throw new Error("This browser cannot keep a release of the app.");
+  const workers = navigator.serviceWorker;
+  const registration = await workers.register("sw.js", { updateViaCache: "none" });
+  if (!workers.controller) await first(registration);
+  navigator.storage?.persist?.();
+  const look = async () => {
+    const { served, newest } = await asked({});
+    newer(served === newest ? undefined : { hash: newest, take: () => asked({ take: newest }).then(() => location.reload()) });
+  };
+  workers.addEventListener("controllerchange", look);
+  look();
+}
+
+const asked = (message) => new Promise((resolve) => {
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = ({ data }) => resolve(data);
+  navigator.serviceWorker.controller.postMessage(message, [port2]);
+});
+
+// The very first time. A page that was opened while the release was still being fetched is not given to it, and is
+// opened once more.
+const first = (registration) => new Promise((resolve, reject) => {
+  navigator.serviceWorker.addEventListener("controllerchange", resolve, { once: true });
+  const worker = registration.installing;
+  worker?.addEventListener("statechange", () => {
+    if (worker.state === "redundant") reject(new Error("A file of this app is not what its release says. No key was made or opened; ask the people who serve it."));
+  });
+  navigator.serviceWorker.ready.then(() => setTimeout(() => {
+    if (navigator.serviceWorker.controller) return;
+    if (sessionStorage.opened) reject(new Error("The release of this app cannot be checked in this window. Close it, and open the app again."));
+    sessionStorage.opened = "again";
+    location.reload();
+  }, 1_000));
+});

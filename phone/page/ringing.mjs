@@ -1,0 +1,15 @@
+// Web Push: the first device rings when something waits. Subscriptions end without a word, so each start renews it.
+export const canRing = () => "PushManager" in window && Notification.permission === "default";
+
+export async function subscribe(phone) {
+  if (!("PushManager" in window) || Notification.permission !== "granted") return;
+  const { key } = await phone.act("subscribe", { subscription: "" });
+  const { pushManager } = await navigator.serviceWorker.ready;
+  const made = () => pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: key });
+  const subscription = await made().catch(async (error) => {
+    if (error.name !== "InvalidStateError") throw error;
+    await (await pushManager.getSubscription())?.unsubscribe(); // the door has a new key
+    return made();
+  });
+  await phone.act("subscribe", { subscription: JSON.stringify(subscription) });
+}

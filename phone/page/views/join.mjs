@@ -1,0 +1,84 @@
+// From the invitation to a seat at the table, with a passkey and a seed of this phone's own.
+import { button, card, el, field } from "../dom.mjs";
+import { make, unlock } from "../passkey.mjs";
+import { scan } from "../scan.mjs";
+import { MONEY } from "../words.mjs";
+import { paper } from "./paper.mjs";
+import { sit } from "./table.mjs";
+
+const NAMES = ["phone", "offline", "laptop", "office", "spare"];
+const wanted = () => (/^#j=/.test(location.hash) ? location.hash : "");
+
+// The invitation as it was copied: the whole link, or what stands behind its #.
+function linkOf(text) {
+  const found = /(?:^|#)([jrd]=\S+)/.exec(text.trim());
+  if (!found) throw new Error("This is no invitation. It ends in j=, an address, and seven groups of four letters.");
+  return `#${found[1]}`;
+}
+
+export async function join(app) {
+  const link = wanted();
+  if (app.state.stage === "joining") return goOn(app, link);
+  if (/^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
+  if (!link) return uninvited(app);
+  const found = await app.phone.act("look", { link });
+  return invited(app, link, found);
+}
+
+function uninvited(app) {
+  const form = field("link", "The invitation", "“assent start --phone” on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
+  const take = async () => {
+    history.replaceState(history.state, "", linkOf(form.querySelector("input").value));
+    await app.go("join", {}, { replace: true });
+  };
+  return {
+    title: "Make this phone a signer",
+    lead: "It will hold one share of a Bitcoin key. No single device can pay, and this one signs only what you approve.",
+    body: [card(form, button("Scan its QR code", async () => { if ((form.querySelector("input").value = await scan())) await take(); }, "quiet"))],
+    acts: [button("Go on", take), button("Bring a lost phone back", () => app.go("recover"), "quiet")],
+  };
+}
+
+function invited(app, link, { network, names: there, wanted: count, host }) {
+  const free = NAMES.find((one) => !there.includes(one)) ?? "";
+  const name = field("name", "What this device is called", "Small letters, digits and -; the others see it.", { value: free, maxlength: 31, pattern: "[a-z0-9][a-z0-9\\-]*" });
+  const treasurer = el("input", { type: "checkbox", id: "treasurer" });
+  const begin = async () => {
+    const input = name.querySelector("input");
+    if (!input.value || !input.checkValidity()) {
+      input.focus();
+      throw new Error("A name is made of a-z, 0-9 and -, and starts with a letter or digit.");
+    }
+    const called = input.value;
+    const { passkey, secret } = await make(called);
+    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: called, role: treasurer.checked ? "person" : "node" });
+    await app.known();
+    await paper(words);
+    await sit(app, link, secret);
+  };
+  return {
+    title: `${host} invites this phone`,
+    lead: `To a wallet on ${network}, which is ${MONEY[network]}. ${there.length} of ${count} devices are there.`,
+    body: [
+      card(name),
+      el("label", { class: "choice" }, treasurer, el("span", {}, el("b", {}, "I am a treasurer"), el("small", {}, "This phone says yes or no, and holds no share."))),
+      el("p", { class: "soft" }, "Your face or finger then makes the key of this phone. It leaves the phone only sealed."),
+    ],
+    acts: [button("Begin with face or finger", begin)],
+  };
+}
+
+function goOn(app, link) {
+  const form = !link && field("link", "The invitation", "Paste it again if the first device shows a new one.", { inputmode: "url" });
+  const name = field("name", "What this device is called", "Change it if another device took this name.", { value: app.state.name, maxlength: 31 });
+  const again = async () => {
+    const typed = form && form.querySelector("input").value;
+    await sit(app, link || (typed ? linkOf(typed) : ""), await unlock(app.state.passkey), name.querySelector("input").value);
+  };
+  return {
+    title: "Go on joining",
+    lead: "This phone has its key already, and takes its seat again.",
+    body: [card(name, form)],
+    acts: [button("Go on with face or finger", again)],
+  };
+}

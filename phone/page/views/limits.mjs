@@ -1,0 +1,49 @@
+// How much of each limit over time is left at this device, and what is granted for longer.
+import { address, button, card, el, facts, notice } from "../dom.mjs";
+import { day, grouped, length, moment, plain, sats } from "../words.mjs";
+
+const WHAT = { sum: "Leaves", count: "Payments", fees: "Fees", recipients: "Payees" };
+const shown = (one, number) => (["sum", "fees"].includes(one.measure) ? sats(number) : grouped(number));
+
+function bar(one) {
+  const label = `${WHAT[one.measure]} in ${plain(one.window)}${one.whose ? `, ${plain(one.whose)}` : ""}`;
+  const back = one.more_in_ms !== null && (one.used || one.exhausted) && `More in ${length(one.more_in_ms)}`;
+  return el("li", {},
+    el("p", { class: "line" }, el("b", {}, label), one.tier && el("span", { class: "soft" }, one.tier)),
+    el("meter", { min: 0, max: one.part, value: one.left, low: one.part / 5, "aria-label": `${label}: left` }),
+    el("p", { class: "line soft" }, `${shown(one, one.left)} of ${shown(one, one.part)} left`, el("span", {}, back || "")));
+}
+
+function grant(app, one) {
+  return card(
+    el("p", { class: "line" }, el("b", {}, sats(one.here?.left_sats ?? one.sum_sats)), el("span", { class: "soft" }, "left")),
+    address(one.to ?? `script:${one.script}`),
+    facts([["Granted", sats(one.sum_sats)], ["Until", one.expired ? "it is over" : day(one.until_ms)], ["Payments left", one.here && grouped(one.here.left_payments)]]),
+    button("End this grant", async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
+}
+
+// After each start a node doubts its clock, until enough other devices or its owner confirm it.
+export async function clock(app, what) {
+  const confirm = async () => { await app.proven({ do: "confirm-clock" }); await app.again(); };
+  return (await app.ask({ do: "status" })).clock_in_doubt &&
+    notice("wait", `${what} once the other devices, or you, confirm this phone's clock. It says ${moment(Date.now())}.`, button("That is the right time", confirm, "no"));
+}
+
+export async function limits(app, { wallet }) {
+  const [{ wallets }, { grants }] = await Promise.all([app.ask({ do: "budgets", wallet }), app.ask({ do: "grants" })]);
+  const [found] = wallets;
+
+  const own = grants.filter((one) => one.wallet === wallet);
+  return {
+    title: "Limits and grants",
+    lead: found.budgets.length ? `This device's part of what may leave “${wallet}”, in its own count.` : "The policy here has no limit over time.",
+    back: app.back,
+    body: [
+      await clock(app, "The time while this app was closed counts, and invoices are paid,"),
+      found.budgets.length > 0 && card(el("ul", { class: "bars" }, found.budgets.map(bar))),
+      el("h2", {}, own.length ? "Grants" : "Nothing is granted to anybody"),
+      own.map((one) => grant(app, one)),
+    ],
+  };
+}
+limits.live = true;

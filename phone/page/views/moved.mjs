@@ -1,0 +1,21 @@
+// The first device has another address. Anybody can send a link, so the owner confirms it.
+import { button, card, facts, field } from "../dom.mjs";
+import { unlock } from "../passkey.mjs";
+
+export async function moved(app) {
+  const given = location.hash.startsWith("#d=") ? location.hash : "";
+  const form = field("link", "The link", "“assent phone link” on the first device shows it.", { inputmode: "url", value: given });
+  history.replaceState(history.state, "", location.pathname);
+  const take = async () => {
+    await app.phone.act("move", { link: form.querySelector("input").value, secret: await unlock(app.state.passkey) });
+    await app.known();
+    await app.home();
+  };
+  return {
+    title: "Where the first device is",
+    lead: "Change this only if you moved it. A wrong address cuts this phone off, and tells a stranger about your wallet.",
+    back: app.home,
+    body: [card(facts([["Now", app.state.door]]), form)],
+    acts: [button("Use it, with face or finger", take)],
+  };
+}

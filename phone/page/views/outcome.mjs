@@ -1,0 +1,80 @@
+// What became of a request: each way in which it can stand has its words.
+import { address, button, card, el, facts, notice } from "../dom.mjs";
+import { asker, btc, length, names, reason, sats, short } from "../words.mjs";
+
+// A treasurer's phone holds no share: what counts is who has its owner's word.
+function spoken({ said, state, kept_by: kept }) {
+  if (state === "final") return ["good", "It is signed", "Enough devices agreed, and the payment is complete."];
+  if (state !== "open") return ["wait", "It has ended", "It was refused, or it expired. This phone heard of no signature."];
+  const heard = kept.length ? `${names(kept)} ${kept.length > 1 ? "have" : "has"} your word.` : "No device has your word yet; it is carried on.";
+  return said ? ["good", "You said yes", heard] : ["bad", "You said no", heard];
+}
+
+function words(one) {
+  if (one.said !== undefined) return spoken(one);
+  const why = (one.reasons ?? []).map(reason).join("; ");
+  switch (one.state) {
+    case "final":
+      if (one.decision !== "approve") return ["wait", "It is signed by others", "Enough other devices agreed, so it was signed without this one."];
+      return ["good", "It is signed", "Enough devices agreed, and the payment is complete."];
+    case "may-be-signed":
+      if (one.decision === "ask") return ["wait", "It is not complete yet", "This device has signed. If another one dropped out, it must sign once more."];
+      return ["good", "You approved it", "This device has signed. The payment is complete once the others have, too."];
+    case "refused":
+      return ["bad", "It was refused", "This device does not sign it. Whoever still wants it must ask anew."];
+    case "closed":
+      return ["wait", "It has ended", "It expired, or was given up. This phone heard of no signature; look at the history before you pay anew."];
+    default:
+  }
+  switch (one.decision) {
+    case "approve":
+      return ["good", "You approved it", "This device signs as soon as enough others agree."];
+    case "wait":
+      return ["wait", "It has to wait", why || "Your policy lets some time pass before this device signs. You can still refuse."];
+    case "refuse":
+      return ["bad", "Your policy refuses it", why || "Your yes does not change that."];
+    default:
+      return ["wait", "It needs more answers", why];
+  }
+}
+
+const SAID = { approve: "agrees", ask: "waits for a yes", wait: "lets time pass", refuse: "refuses" };
+
+// A row with what the other devices said, each under its own signature.
+export async function others(app, id) {
+  const said = Object.entries((await app.ask({ do: "others", id })).others);
+  return ["The others", said.length ? said.map(([name, decision]) => el("div", {}, `${name} ${SAID[decision]}`)) : "have not answered yet"];
+}
+
+// What was shown of each request: of one that has ended a node keeps little.
+export const seen = new Map();
+
+export async function outcome(app, { id }) {
+  const [found] = (await app.ask({ do: "find", prefix: id })).found;
+  const one = { ...seen.get(id), ...found };
+  if (!found) return { title: "This request is gone", lead: "This device knows nothing of it any more.", acts: [button("Done", app.home)] };
+  const [kind, title, lead] = words(one);
+  const canStop = one.state === "open" && one.decision !== "refuse" && one.said !== false;
+  const isAsked = (await app.ask({ do: "pending" })).pending.some((known) => known.id === id);
+  return {
+    title,
+    body: [
+      notice(kind, lead),
+      card(one.payments?.length === 1 && address(one.payments[0].to), facts([
+        ["Amount", one.sent_sats !== undefined && [sats(one.sent_sats), el("span", { class: "soft" }, btc(one.sent_sats))]],
+        ["Asked by", asker(one.client)],
+        canStop ? await others(app, id) : [],
+        ["Match words", one.match_words],
+        ["Time left", canStop && length(one.expires_at_ms - Date.now())],
+        ["Request", el("code", {}, short(id))],
+      ])),
+    ],
+    acts: [
+      isAsked && button("Answer it", () => app.go("payment", { id }, { replace: true })),
+      one.state === "may-be-signed" && one.decision === "ask" && button("Sign again with face or finger", async () => { await app.proven({ do: "lend" }); await app.again(); }),
+      button("Done", app.home),
+      canStop && button("Refuse after all", async () => { await app.ask({ do: "answer", id, yes: false }); await app.again(); }, "no"),
+    ],
+  };
+}
+outcome.live = true;

@@ -1,0 +1,56 @@
+// Paying: say whom and how much, look at what this phone read in the first device's draft, and agree to exactly that.
+import { button, card, el, field, notice } from "../dom.mjs";
+import { unlock } from "../passkey.mjs";
+import { scan } from "../scan.mjs";
+import { moment } from "../words.mjs";
+import { clock } from "./limits.mjs";
+import { seen } from "./outcome.mjs";
+import { spend } from "./payment.mjs";
+
+const choice = (id, label, options, chosen) =>
+  el("div", { class: "field" }, el("label", { for: id }, label),
+    el("select", { id }, options.map(([value, text]) => el("option", { value, selected: value === chosen }, text))));
+
+const typed = (id) => document.getElementById(id).value.trim();
+
+export async function pay(app, { wallet, to = "", amount = "", unit = "sat", within = "6" }) {
+  const scanned = async () => { document.getElementById("to").value = (await scan()) || typed("to"); };
+  const draft = async () => {
+    const form = { wallet, to: typed("to"), amount: typed("amount"), unit: typed("unit"), within: typed("within") };
+    // Many keypads have a comma and no point; after a zero it can mean nothing else.
+    const much = /\d$/.test(form.amount) ? `${form.amount.replace(/^0,/, "0.")}${form.unit}` : form.amount;
+    const found = await app.phone.act("draft", { wallet, to: form.to, amount: much, within: Number(form.within) });
+    history.replaceState({ name: "pay", args: form }, "");
+    await app.go("review", found);
+  };
+  return {
+    title: `Pay from “${wallet}”`,
+    back: app.home,
+    body: [
+      card(field("to", "To", "An address, a bitcoin: link, or a Lightning invoice.", { value: to }), button("Scan a QR code", scanned, "quiet")),
+      card(
+        el("div", { class: "pair" },
+          field("amount", "Amount", "Leave it empty if link or invoice says it.", { inputmode: "decimal", value: amount }),
+          choice("unit", "Unit", [["sat", "sat"], ["btc", "BTC"]], unit)),
+        choice("within", "Should arrive", [["2", "as soon as it can"], ["6", "in about an hour"], ["144", "within a day, for less"]], within)),
+    ],
+    acts: [button("Show the payment", draft)],
+  };
+}
+
+export async function review(app, one) {
+  const yes = async () => {
+    const { id } = await app.phone.act("pay", { spend: one.spend, secret: await unlock(app.state.passkey) });
+    seen.set(id, one);
+    app.chores.anew();
+    await (id ? app.go("outcome", { id }, { replace: true }) : app.go("money", { wallet: one.wallet }, { replace: true }));
+  };
+  const doubt = one.invoices.length > 0 && (await clock(app, "An invoice is paid"));
+  return {
+    title: "Pay this?",
+    lead: "This phone has read the transaction: it pays what you typed, and nobody else.",
+    back: app.back,
+    body: [doubt, one.paid_s > 0 && notice("bad", `The same amount to this payee was signed or paid on ${moment(one.paid_s * 1000)}. This may be a second payment.`), spend(one)],
+    acts: [!doubt && button("Pay with face or finger", yes, "yes"), button("Cancel", app.home, "no")],
+  };
+}

@@ -1,0 +1,20 @@
+// What this device signed, the newest first. What others signed without it is not known here.
+import { address, card, el } from "../dom.mjs";
+import { asker, moment, sats, short } from "../words.mjs";
+
+const item = (one) =>
+  el("li", {}, card(
+    el("p", { class: "line" }, el("b", {}, sats(one.payments.reduce((sum, paid) => sum + paid.amount_sats, 0))), el("time", {}, moment(one.at_ms))),
+    one.payments.map(({ to }) => address(to)),
+    el("p", { class: "soft" }, `asked by ${asker(one.client) || "a client"}, fee ${sats(one.fee_sats)}, ${one.final ? "complete" : "not known to be complete"}, `, el("code", {}, short(one.id)))));
+
+export async function signed(app, { wallet }) {
+  const found = (await app.ask({ do: "signed", wallet })).signed;
+  return {
+    title: "Signed with this device",
+    lead: found.length ? "Payments that other devices signed without this one are not listed." : "This device has not signed anything yet.",
+    back: app.back,
+    body: [el("ol", { class: "list" }, found.map(item))],
+  };
+}
+signed.live = true;

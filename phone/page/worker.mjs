@@ -1,0 +1,90 @@
+// The phone's own thread: Python, the journal and the line. The page only shows and asks (ACTS.md).
+import { loadPyodide } from "./pyodide/pyodide.mjs";
+import initWally from "./wally/wallycore.js";
+import { Journal } from "./runtime/journal.mjs";
+import { Line, Table, call } from "./runtime/line.mjs";
+import { begin } from "./runtime/python.mjs";
+
+const tell = (event, facts) => postMessage({ event, ...facts });
+const file = async (path) => (await fetch(new URL(path, import.meta.url))).arrayBuffer();
+// What Python hands over in a call is let go by itself after it; what it returns is ours to let go.
+const plain = (given) => given.toJs({ create_proxies: false });
+const taken = (result) => { const made = plain(result); result.destroy(); return made; };
+
+// Two nodes over one journal would contradict each other. A window that was just closed lets go within a moment.
+async function alone() {
+  await new Promise((resolve, reject) => {
+    navigator.locks.request("assent/journal", { signal: AbortSignal.timeout(15_000) }, () => { resolve(); return new Promise(() => {}); })
+      .catch(() => reject(new Error("Assent is open in another window of this phone: close that one first.")));
+  });
+}
+
+let phone;
+const journal = new Journal(), table = new Table();
+const greet = (challenge) => taken(phone.greet(challenge));
+const line = new Line({
+  greet,
+  letter: (message) => phone.letter(message).catch(stop),
+  up: (up) => tell("line", { up }),
+});
+
+// What Python asks of the world outside (cluster/phone/world.py).
+const world = {
+  commit: (records, things) => journal.commit(plain(records), plain(things)),
+  ask_table: (where, message) => table.ask(where, plain(message)),
+  call: (where, path, message, greets) => call(where, path, plain(message), greets && greet),
+  dial: (where) => line.dial(where),
+  say: (message) => line.say(plain(message)),
+  tell: (event, facts) => tell(event, JSON.parse(facts)),
+};
+
+async function load() {
+  await alone();
+  const [{ records, things }, library, archive] = await Promise.all([journal.all(), file("libassent.wasm"), file("assent.zip")]);
+  const options = { indexURL: new URL("pyodide/", import.meta.url).href, env: { HOME: "/home/pyodide" } };
+  const python = await begin({ loadPyodide, initWally, options, library, archive });
+  phone = python.pyimport("cluster.phone.browser").BrowserPhone(world, python.toPy(records), python.toPy(things));
+  turn();
+}
+const loaded = load();
+loaded.catch(() => {}); // each act says it
+
+// Whatever fails here, the next start reads from the disk what stands.
+let stopped = false;
+function stop(error) {
+  if (stopped) return;
+  stopped = true;
+  line.end();
+  console.error(String(error?.type ?? error?.name ?? "stopped"));
+  tell("locked");
+}
+async function turn() {
+  try {
+    const ms = await phone.tick();
+    if (!stopped) setTimeout(turn, ms);
+  } catch (error) {
+    stop(error);
+  }
+}
+
+const hex = (data) => [...new Uint8Array(data)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+const unhex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+
+async function state(reply) {
+  const release = hex(await crypto.subtle.digest("SHA-256", await file("files.json")));
+  return { ...reply, release, persisted: Boolean(await navigator.storage?.persisted?.()) };
+}
+
+onmessage = async ({ data: { id, act, secret, passkey, ...args } }) => {
+  try {
+    await loaded;
+    const { reply, error } = JSON.parse(await phone.act(act, JSON.stringify(args), secret, passkey));
+    secret?.fill(0);
+    if (reply?.passkey !== undefined) reply.passkey = unhex(reply.passkey);
+    if (error === undefined) postMessage({ id, reply: act === "state" ? await state(reply) : reply });
+    else postMessage({ id, error });
+  } catch (error) {
+    postMessage({ id, error: phone ? "This went wrong inside the app. Close it and open it again." : String(error.message) });
+    if (phone) stop(error);
+  }
+};

@@ -1,0 +1,1 @@
+"""What was signed away, and the clock that budgets go by."""

@@ -1,0 +1,1 @@
+"""Which of two profiles is stricter, and what changes between them."""

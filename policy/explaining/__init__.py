@@ -1,0 +1,1 @@
+"""Profiles and verdicts in words, and the reference of the policy language."""

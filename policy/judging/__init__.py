@@ -1,0 +1,1 @@
+"""Facts and a profile in, a judgement out: rules, conditions, tiers."""

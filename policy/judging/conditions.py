@@ -1,0 +1,23 @@
+"""The table of all conditions, by key: what a `when:`, an `unless:` and a tier's `limits:` can say."""
+
+from __future__ import annotations
+
+from policy.judging.condition import Condition, Said, check
+from policy.judging.facts import Facts
+from policy.judging.when_amounts import AMOUNTS
+from policy.judging.when_coins import COINS
+from policy.judging.when_paying import PAYING
+from policy.judging.when_people import PEOPLE
+from policy.judging.when_times import TIMES
+from policy.judging.when_ways import WAYS
+from policy.profile.profile import Clause, Profile
+
+CONDITIONS: dict[str, Condition] = {
+    condition.key: condition for condition in (*PAYING, *AMOUNTS, *TIMES, *COINS, *PEOPLE, *WAYS)
+}
+"""Every condition there is, in the order of the reference page."""
+
+
+def said_of(clause: Clause, profile: Profile, facts: Facts) -> Said:
+    """What a clause says of a spend."""
+    return check(CONDITIONS[clause.key], clause, profile, facts)

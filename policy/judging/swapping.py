@@ -1,0 +1,169 @@
+"""The rules for outputs that pay Lightning invoices, or claim to. A spend without any finds nothing here."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from policy.judging.facts import Facts
+from policy.judging.heights import heights
+from policy.judging.rules import Finding, Findings
+from policy.profile.profile import Profile
+from policy.profile.setting import MAX_LOCKTIME_HEIGHT
+from policy.profile.swap_limits import BLOCK_MS
+from policy.profile.wording import duration, remaining, sats, share, shown
+
+
+def _unproven(facts: Facts, code: str) -> Findings:
+    for output in facts.spend.outputs:
+        why = output.unproven
+        # A code without a rule of its own must not pass.
+        if why is not None and code == (why.code if why.code in PROOFS else "swap-output"):
+            yield Finding(0, f"output {output.index}: {shown(why.text, 200)}")
+
+
+def invoice_form(_profile: Profile, facts: Facts) -> Findings:
+    """An invoice can be read, and demands nothing unknown."""
+    yield from _unproven(facts, "invoice-form")
+
+
+def invoice_network(_profile: Profile, facts: Facts) -> Findings:
+    """An invoice is for the wallet's network."""
+    yield from _unproven(facts, "invoice-network")
+
+
+def invoice_signature(_profile: Profile, facts: Facts) -> Findings:
+    """Every program finds the same payee in an invoice: its signature has a low S."""
+    yield from _unproven(facts, "invoice-signature")
+
+
+def swap_claim(_profile: Profile, facts: Facts) -> Findings:
+    """The provider gets the coins only with this invoice's preimage."""
+    yield from _unproven(facts, "swap-claim")
+
+
+def swap_key_path(_profile: Profile, facts: Facts) -> Findings:
+    """The internal key cannot spend the coins without this wallet."""
+    yield from _unproven(facts, "swap-key-path")
+
+
+def swap_output(_profile: Profile, facts: Facts) -> Findings:
+    """The output's script follows from the two leaves and the internal key."""
+    yield from _unproven(facts, "swap-output")
+
+
+def swap_refund(_profile: Profile, facts: Facts) -> Findings:
+    """The way back is this wallet's, and a refund pays nobody else."""
+    yield from _unproven(facts, "swap-refund")
+    if any(coin.refund is not None for coin in facts.spend.inputs):
+        for output in facts.spend.outputs_to_others:
+            yield Finding(0, f"output {output.index} of a refund is not this wallet's own")
+
+
+def swap_allowed(profile: Profile, facts: Facts) -> Findings:
+    """Invoices are paid only where the profile has `limits.swaps`."""
+    if facts.spend.swaps and profile.swaps is None and profile.base is None:
+        yield Finding(0, "it pays a Lightning invoice, and this profile has no `limits.swaps`")
+
+
+def invoice_amount(_profile: Profile, facts: Facts) -> Findings:
+    """An invoice names an amount, and no more than is locked."""
+    for output, swap in facts.spend.swaps:
+        wanted = swap.invoice.amount_sats
+        if not 0 < wanted <= output.amount_sats:
+            named = sats(wanted) if wanted else "no amount"
+            yield Finding(
+                0, f"output {output.index} locks {sats(output.amount_sats)}; its invoice names {named}"
+            )
+
+
+def invoice_expired(_profile: Profile, facts: Facts) -> Findings:
+    """An invoice lasts for more than ten minutes, by a clock that is not in doubt."""
+    for output, swap in facts.spend.swaps:
+        if facts.clock is None or facts.clock.in_doubt:
+            yield Finding(
+                0, "whether an invoice has expired cannot be told while this node's clock is in doubt"
+            )
+        elif swap.invoice.expires_s * 1000 <= facts.clock.now_ms + BLOCK_MS:
+            yield Finding(0, f"output {output.index}: its invoice has expired, or does within ten minutes")
+
+
+def invoice_twice(_profile: Profile, facts: Facts) -> Findings:
+    """Of all lockups for one payment hash only one can be mined: this one shares a coin with each earlier one."""
+    spend = facts.spend
+    if not spend.swaps:
+        return
+    coins = {coin.outpoint for coin in spend.inputs}
+    hashes = Counter(swap.invoice.payment_hash for _, swap in spend.swaps)
+    scripts = Counter(output.script_pubkey for output in spend.outputs)
+    for output, swap in spend.swaps:
+        hashed = swap.invoice.payment_hash
+        if hashes[hashed] > 1 or scripts[output.script_pubkey] > 1:
+            yield Finding(0, f"output {output.index}: another output locks coins for the same invoice")
+        elif any(map(coins.isdisjoint, facts.lockups.get(hashed, ()))):
+            yield Finding(0, f"output {output.index}: other coins were signed away for this invoice before")
+        elif facts.book is None or facts.book.forgot(swap.invoice.made_s * 1000):
+            yield Finding(0, "this node cannot know whether the invoice was paid before its recovery")
+
+
+def swap_timeout(profile: Profile, facts: Facts) -> Findings:
+    """The block from which the coins can come back lies ahead, and not too far."""
+    limits, latest = profile.swaps, profile.value(MAX_LOCKTIME_HEIGHT) or 0
+    for output, swap in facts.spend.swaps:
+        until, known = f"output {output.index} is locked until block {swap.timeout:_}", heights(facts)
+        if known is None:
+            yield Finding(0, f"{until}, and this node cannot tell how high the chain is")
+        elif swap.timeout <= known[0]:
+            yield Finding(0, f"{until}, which has passed")
+        elif swap.timeout > latest:
+            yield Finding(
+                profile.line(MAX_LOCKTIME_HEIGHT), f"{until}; no refund after {latest:_} would be signed"
+            )
+        elif limits is not None and (held_ms := (swap.timeout - known[1]) * BLOCK_MS) > limits.timeout_ms:
+            yield Finding(
+                limits.line, f"{until}, {remaining(held_ms)}; the most is {duration(limits.timeout_ms)}"
+            )
+
+
+def swap_fee(profile: Profile, facts: Facts) -> Findings:
+    """What is locked beyond the invoice's amount is within both limits."""
+    if (limits := profile.swaps) is None:
+        return
+    for output, swap in facts.spend.swaps:
+        wanted = swap.invoice.amount_sats
+        fee_sats = output.amount_sats - wanted
+        if wanted and (fee_sats > limits.fee_sats or fee_sats * 10_000 > limits.fee_share * wanted):
+            yield Finding(
+                limits.line,
+                f"the provider keeps {sats(fee_sats)} for an invoice of {sats(wanted)}; "
+                f"the most is {sats(limits.fee_sats)}, and {share(limits.fee_share)}",
+            )
+
+
+def ended_swaps(facts: Facts) -> frozenset[bytes]:
+    """Those of the open swaps whose preimage this spend shows, or whose height has surely come."""
+    least, _ = heights(facts) or (0, 0)
+    settled = {hashed for output, _ in facts.spend.swaps for hashed in output.settled}
+    return frozenset(one for one, timeout in facts.open_swaps.items() if one in settled or timeout <= least)
+
+
+def swap_open(profile: Profile, facts: Facts) -> Findings:
+    """Not too many swaps are open with it; a fee bump opens none."""
+    if (limits := profile.swaps) is None or not facts.spend.swaps:
+        return
+    before = facts.open_swaps.keys() - ended_swaps(facts)
+    after = before | {swap.invoice.payment_hash for _, swap in facts.spend.swaps}
+    if len(after) > max(limits.open, len(before)):
+        yield Finding(limits.line, f"{len(after):_} swaps would be open; the most is {limits.open:_}")
+
+
+PROOFS: dict[str, Callable[[Profile, Facts], Findings]] = {
+    "invoice-form": invoice_form,
+    "invoice-network": invoice_network,
+    "invoice-signature": invoice_signature,
+    "swap-claim": swap_claim,
+    "swap-refund": swap_refund,
+    "swap-key-path": swap_key_path,
+    "swap-output": swap_output,
+}
+"""The rules that refuse a failed proof, by their tags without `policy-`."""

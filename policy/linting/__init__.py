@@ -1,0 +1,1 @@
+"""What is odd in a profile, or in a set of profiles."""

@@ -1,0 +1,1 @@
+"""The typed profile, and the values it is made of."""

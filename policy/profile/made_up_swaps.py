@@ -1,0 +1,25 @@
+"""Swaps that exist nowhere, for golden cases and surveys."""
+
+from __future__ import annotations
+
+from curve import tagged_hash
+from policy.profile.cases import CaseSwap
+from policy.profile.swap_limits import BLOCK_MS
+from taproot.spend import NODE, Invoice, Network, SpendOutput, Swap, node_of
+
+SOME_NODE = NODE + b"\x02" + tagged_hash("assent/policy/stranger", b"node")
+"""A Lightning node that no profile names."""
+_NEVER_S = 2**36
+
+
+def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0) -> SpendOutput:
+    """An output that pays an invoice of this node. The invoice is regtest's, so that `height` is believed."""
+    hashed = tagged_hash("assent/policy/invoice", index.to_bytes(4, "big"))
+    expires_s = 0 if how.expired else _NEVER_S
+    invoice = Invoice(
+        "", Network.REGTEST, node_of(payee), amount_sats - how.fee_sats, hashed, _NEVER_S, expires_s, ""
+    )
+    swap = Swap(invoice, node_of(SOME_NODE), 0, height + -(-how.timeout_ms // BLOCK_MS))
+    return SpendOutput(
+        index, amount_sats, b"\x51\x20" + hashed, "a swap", "p2tr", None, swap=swap, said_height=height
+    )

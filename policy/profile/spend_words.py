@@ -1,0 +1,144 @@
+"""What a spend does, and what of it a person would overlook: a lock, an earlier spend that it replaces, an odd fee."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from policy.profile.wording import fee_words, place, remaining, sats, shown
+from taproot import Locks, Network, Spend
+from taproot.spend import Swap, Unproven
+
+HIGH_RATE, LOW_RATE = 500_000, 100
+"""Millisats per vB: what the network has hardly ever asked for, and below which it passes nothing on."""
+
+HIGH_SHARE, HIGH_FEE_SATS = 10, 10_000
+"""A fee of so many percent of what is sent is odd, where it is more than small change."""
+
+_HALVING = 840_000, 1_713_571_767
+"""A block of the main chain and its time; ten minutes lie between two, more or less."""
+
+
+@dataclass(frozen=True, slots=True)
+class Earlier:
+    """A spend of the same coins that came before; `txid` is as explorers show it, "" where it is not known."""
+
+    leaving_sats: int
+    fee_sats: int
+    txid: str = ""
+
+    @classmethod
+    def of(cls, spend: Spend) -> Earlier:
+        """What is told of a spend once another is to replace it."""
+        return cls(spend.sent_sats + spend.fee_sats, spend.fee_sats, spend.txid_hex)
+
+    def __str__(self) -> str:
+        called = f" {self.txid}" if self.txid else ""
+        return (
+            f"REPLACES the earlier spend{called} ({sats(self.leaving_sats)} left the wallet with it, "
+            f"{sats(self.fee_sats)} of that as the fee): only one of the two can be mined"
+        )
+
+
+def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
+    """What a spend does, a line each: payments, what comes back, the fee, what leaves in all, and what is unusual."""
+    lines = [refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None]
+    for output in spend.outputs_to_others:
+        lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
+        lines += swap_lines(output.amount_sats, output.swap, output.unproven)
+    if not lines:
+        lines = ["pay nobody: all outputs are this wallet's own"]
+    lines.append(f"back to this wallet: {sats(spend.change_sats)}")
+    lines.append(f"fee: {fee_words(spend)}")
+    lines.append(
+        f"leaves the wallet in all: {sats(spend.sent_sats + spend.fee_sats)} ({spend.network.value})"
+    )
+    if spend.leaf is not None:
+        signers = (
+            f"{spend.leaf.needed} of its {spend.leaf.keys} keys" if spend.leaf.keys > 1 else "its one key"
+        )
+        lines.append(f"by the recovery leaf {spend.leaf.name} (signed by {signers}), not the ordinary way")
+    return (*lines, *Unusual.of(spend, earlier).lines())
+
+
+def swap_lines(locked_sats: int, swap: Swap | None, unproven: Unproven | None) -> list[str]:
+    """What stands below an output that is a swap, or claims to be one."""
+    if swap is None:
+        return [f"  NOT PROVEN to pay an invoice: {shown(unproven.text, 200)}"] if unproven else []
+    invoice = swap.invoice
+    return [
+        f"  a Lightning invoice of {sats(invoice.amount_sats)}; "
+        f"the provider keeps {sats(locked_sats - invoice.amount_sats)}",
+        *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
+        f"  if it is not paid, the coins can come back from block {swap.timeout:_} on",
+    ]
+
+
+def refund_line(locked_sats: int, swap: Swap) -> str:
+    """A coin that comes back out of a swap."""
+    return f"take back {sats(locked_sats)} that were locked for an invoice of node:{swap.invoice.payee.hex()}"
+
+
+def odd_fee(fee_sats: int, sent_sats: int, vsize: int) -> str:
+    """Whether a fee is out of the ordinary: "high", "low" or ""."""
+    is_large_part = fee_sats > HIGH_FEE_SATS and 0 < sent_sats * HIGH_SHARE < fee_sats * 100
+    if is_large_part or fee_sats * 1_000 > HIGH_RATE * vsize:
+        return "high"
+    return "low" if fee_sats * 1_000 < LOW_RATE * vsize else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Unusual:
+    """What a person would overlook of a spend; `fee` is as `odd_fee` says."""
+
+    network: Network
+    locks: Locks
+    fee: str = ""
+    replaces: Sequence[Earlier] = ()
+
+    @classmethod
+    def of(cls, spend: Spend, replaces: Sequence[Earlier] = ()) -> Unusual:
+        """What is unusual of a spend that takes the place of these."""
+        fee = odd_fee(spend.fee_sats, spend.sent_sats, spend.signed_vsize)
+        locks = Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs])
+        return cls(spend.network, locks, fee, replaces)
+
+    def lines(self) -> tuple[str, ...]:
+        """In words, a line each; nothing for an ordinary spend."""
+        fee = {
+            "high": "the fee is FAR ABOVE the ordinary: look at it twice",
+            "low": "the fee is BELOW what the network passes on: it may never be mined",
+        }
+        until = [f"locked until {one}: it cannot be mined before" for one in self._until()]
+        return (*([fee[self.fee]] if self.fee else ()), *until, *map(str, self.replaces))
+
+    def _until(self) -> Iterator[str]:
+        locks, (block, block_s) = self.locks, _HALVING
+        if locks.height:
+            about = datetime.fromtimestamp(block_s + 600 * (locks.height - block), UTC)
+            when = f" (about {about:%B %Y})" if self.network is Network.MAINNET else ""
+            yield f"block {locks.height:_}{when}"
+        if locks.time_s:
+            yield f"{datetime.fromtimestamp(locks.time_s, UTC):%Y-%m-%d %H:%M} UTC"
+        if locks.coin_blocks:
+            yield f"each of its coins is {locks.coin_blocks:_} blocks old ({remaining(600_000 * locks.coin_blocks)})"
+        if locks.coin_s:
+            yield f"each of its coins is old enough ({remaining(1_000 * locks.coin_s)})"
+
+    def facts(self) -> dict[str, object]:
+        """For programs: None or nothing where a thing is ordinary."""
+        locked = {
+            "height": self.locks.height or None,
+            "until_ms": 1_000 * self.locks.time_s or None,
+            "coin_blocks": self.locks.coin_blocks or None,
+            "coin_s": self.locks.coin_s or None,
+        }
+        return {
+            "locked": locked if any(locked.values()) else None,
+            "unusual_fee": self.fee or None,
+            "replaces": [
+                {"txid": one.txid or None, "leaving_sats": one.leaving_sats, "fee_sats": one.fee_sats}
+                for one in self.replaces
+            ],
+        }

@@ -1,0 +1,36 @@
+"""`limits.swaps`: how dear a swap may be, how long it may hold coins, and how many may be open."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from policy.profile.values import Plain
+from policy.profile.wording import duration, sats, share
+
+BLOCK_MS = 600_000
+
+
+@dataclass(frozen=True, slots=True)
+class SwapLimits:
+    """All four hold together; `fee_share` is in basis points of the invoice's amount."""
+
+    fee_sats: int
+    fee_share: int
+    timeout_ms: int
+    open: int
+    line: int = field(default=0, compare=False)
+
+    @property
+    def bounds(self) -> tuple[int, int, int, int]:
+        """Of each, a lower one is stricter."""
+        return self.fee_sats, self.fee_share, self.timeout_ms, self.open
+
+    def plain(self) -> Plain:
+        """For the digest."""
+        return ("swaps", *self.bounds)
+
+    def __str__(self) -> str:
+        return (
+            f"a provider keeps at most {sats(self.fee_sats)} and at most {share(self.fee_share)}, "
+            f"coins are locked for at most {duration(self.timeout_ms)}, with at most {self.open:_} open at once"
+        )

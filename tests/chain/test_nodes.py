@@ -1,0 +1,121 @@
+"""What nodes of the network may say, and what a wallet makes of it: a node on loopback lies in each way."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import repeat
+from pathlib import Path
+
+import pytest
+from btclib.p2p import GetHeaders, Headers, Reject, Verack
+from coincurve import PublicKey
+from worlds.paper_peer import PaperPeer, a_chain
+
+from chain.line import Line
+from chain.nodes import Nodes
+from chain.source import ChainFault, NotTaken
+from cluster.errors import StateError
+from cluster.holdings.book import Book
+from cluster.holdings.places import NodePlace
+from cluster.holdings.reach import reach
+from cluster.holdings.sync import follow
+from taproot import Network, PublicWallet, WalletPath
+
+WALLET = PublicWallet.of_key(
+    Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32), gap_limit=5
+)
+OWN, OTHER = WALLET.script(WalletPath(0, 0)), b"\x51\x20" + b"\x09" * 32
+BLOCKS = a_chain([OTHER, OWN, OTHER, OWN, OTHER])
+
+
+@pytest.fixture
+def book(tmp_path: Path) -> Iterator[Book]:
+    made = Book(tmp_path / "coins.sqlite3", WALLET)
+    yield made
+    made.close()
+
+
+def held(book: Book, *peers: PaperPeer) -> list[int]:
+    """Follow what these nodes say; the heights of the coins then."""
+    nodes = Nodes(book.file.with_name("headers"), Network.REGTEST, [one.place for one in peers])
+    try:
+        follow(book, nodes, (0, 0), 0, lambda done, of: None)
+    finally:
+        nodes.close()
+    return [one.height for one in book.coins()]
+
+
+def test_coins_are_found_by_filters(book: Book) -> None:
+    with PaperPeer(BLOCKS) as honest, PaperPeer(BLOCKS) as other:
+        assert held(book, honest, other) == [2, 4]
+
+
+def test_a_payment_that_one_node_hid_is_found_with_honest_ones(book: Book) -> None:
+    with PaperPeer(BLOCKS, hidden=[2]) as liar, PaperPeer(BLOCKS) as honest, PaperPeer(BLOCKS) as other:
+        assert held(book, liar) == [4]
+        assert held(book, honest, other) == [2, 4]
+
+
+def test_what_one_node_made_up_does_not_lock_out_honest_ones(book: Book) -> None:
+    with PaperPeer(BLOCKS[:4], hidden=[2]) as liar, PaperPeer(BLOCKS) as honest:
+        assert held(book, liar) == []
+        assert held(book, honest) == [2, 4]
+
+
+def test_two_nodes_must_agree_and_both_must_be_there(book: Book) -> None:
+    with PaperPeer(BLOCKS, hidden=[2]) as liar, PaperPeer(BLOCKS) as honest:
+        for pair in ((liar, honest), (honest, liar)):
+            with pytest.raises(ChainFault, match="do not agree"):
+                held(book, *pair)
+    with PaperPeer(BLOCKS, hidden=[2]) as liar, pytest.raises(ChainFault, match="no connection"):
+        held(book, honest, liar)
+
+
+def test_a_node_that_never_falls_silent_is_not_heard_for_ever() -> None:
+    with PaperPeer(BLOCKS) as peer:
+        peer.answers["getheaders"] = lambda asked: repeat(Verack())
+        line = Line(*peer.place, Network.REGTEST, wait_s=0.5)
+        with pytest.raises(ChainFault, match="time"):
+            line.ask(GetHeaders(70016, [bytes(32)]), "headers", Headers.parse)
+        line.close()
+
+
+def test_a_node_that_refuses_again_and_again_is_not_heard_for_ever(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("chain.nodes._ANSWER_WAIT_S", 0.5)
+    tx = BLOCKS[1].transactions[0].serialize(include_witness=True)
+    with PaperPeer(BLOCKS) as peer:
+        peer.answers["tx"] = lambda asked: repeat(Reject("tx", 0x10, "no", bytes(32)))
+        nodes = Nodes(tmp_path / "headers", Network.REGTEST, [peer.place])
+        with pytest.raises(ChainFault, match="time"):
+            nodes.send(tx)
+        nodes.close()
+
+
+def test_a_transaction_is_refused_when_all_nodes_say_so(tmp_path: Path) -> None:
+    tx = BLOCKS[1].transactions[0].serialize(include_witness=True)
+    with PaperPeer(BLOCKS) as one, PaperPeer(BLOCKS) as other:
+        one.answers["tx"] = lambda asked: [Reject("tx", 0x10, "no", bytes(32))]
+        nodes = Nodes(tmp_path / "headers", Network.REGTEST, [one.place, other.place])
+        nodes.send(tx)
+        other.__exit__()
+        with pytest.raises(ChainFault) as fault:
+            nodes.send(tx)
+        assert not isinstance(fault.value, NotTaken), "the silent one may have passed it on"
+        nodes.close()
+
+
+def test_a_damaged_file_of_headers_is_named(tmp_path: Path) -> None:
+    (tmp_path / "headers").write_bytes(b"no database" * 99)
+    with PaperPeer(BLOCKS) as peer, pytest.raises(StateError, match="delete it"):
+        reach(tmp_path / "headers", "regtest", [NodePlace(f"127.0.0.1:{peer.place[1]}")])
+
+
+def test_the_rate_is_that_of_the_middle_block(tmp_path: Path) -> None:
+    blocks = a_chain([OTHER] * 4, fees=[10**9, 300, 10**9, 200])
+    with PaperPeer(blocks) as peer:
+        nodes = Nodes(tmp_path / "headers", Network.REGTEST, [peer.place])
+        nodes.follow()
+        assert nodes.rate() == 300 / blocks[2].transactions[1].vsize
+        nodes.close()

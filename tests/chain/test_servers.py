@@ -1,0 +1,175 @@
+"""An Electrum server and Bitcoin Core's RPC as sources of the chain, over a real node."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from btclib.tx import Tx
+from coincurve import PublicKey
+from worlds.btcd import Btcd, program
+from worlds.core_double import COOKIE, CoreDouble
+from worlds.electrumx import ElectrumX, server
+
+from chain.agreeing import Agreeing
+from chain.source import ChainFault, Disagreement, NotTaken, Source
+from cluster.holdings.book import Book
+from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace
+from cluster.holdings.reach import reach
+from cluster.holdings.sync import follow
+from taproot import Network, PublicWallet, WalletPath
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not (program().exists() and server().exists()), reason="needs btcd: make peers"),
+]
+
+WALLET = PublicWallet.of_key(
+    Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32), gap_limit=5
+)
+
+Opened = Callable[[], Source]
+
+
+@pytest.fixture(scope="module")
+def core(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CoreDouble]:
+    root = tmp_path_factory.mktemp("node")
+    with Btcd(root / "btcd", WALLET.address(WalletPath(0, 3))) as node, CoreDouble(node) as double:
+        node.mine(104)
+        yield double
+
+
+@pytest.fixture(scope="module")
+def electrum(core: CoreDouble, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ElectrumPlace]:
+    with ElectrumX(tmp_path_factory.mktemp("server") / "x", core) as made:
+        yield ElectrumPlace("127.0.0.1", made.port, secure=False)
+
+
+@pytest.fixture
+def rpc(core: CoreDouble, tmp_path: Path) -> CorePlace:
+    file = tmp_path / "password"
+    file.write_text("u:p\n")
+    file.chmod(0o600)
+    return CorePlace(f"http://127.0.0.1:{core.port}", password_file=file)
+
+
+@pytest.fixture(params=["electrum", "rpc"])
+def source(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Source]:
+    made = reach(tmp_path / "headers.sqlite3", "regtest", [request.getfixturevalue(request.param)])
+    yield made
+    made.close()
+
+
+@pytest.fixture
+def book(tmp_path: Path) -> Iterator[Book]:
+    made = Book(tmp_path / "coins.sqlite3", WALLET)
+    yield made
+    made.close()
+
+
+def caught_up(source: Source, core: CoreDouble) -> None:
+    """An Electrum server hears of a block a moment later."""
+    wanted = core.node("getblockcount")
+    for _ in range(200):
+        try:
+            if source.follow().height == wanted:
+                return
+        except ChainFault:
+            pass
+        time.sleep(0.1)
+    raise AssertionError("it never heard of the newest block")
+
+
+def heights(book: Book, source: Source) -> list[int]:
+    follow(book, source, (0, 0), 0, lambda done, of: None)
+    return [one.height for one in book.coins()]
+
+
+def test_coins_are_found_and_a_reorganisation_is_followed(
+    book: Book, source: Source, core: CoreDouble
+) -> None:
+    caught_up(source, core)
+    tip = core.node("getblockcount")
+    assert heights(book, source) == [*range(1, tip + 1)]
+    core.node.undo(tip - 1)
+    time.sleep(1.1)  # btcd makes the same blocks again within one second
+    core.node.mine(3)
+    caught_up(source, core)
+    assert heights(book, source) == [*range(1, tip + 2)]
+    assert source.rate() == 0
+
+
+def test_what_the_network_refuses_is_said_with_its_reason(source: Source, core: CoreDouble) -> None:
+    block = core.node("getblock", core.node("getblockhash", 1), 0)
+    minted = Tx.parse(bytes.fromhex(block)[81:]).serialize(include_witness=True)
+    source.send(minted)  # it is there already
+    with pytest.raises(NotTaken, match=r"refuses the transaction: .*coinbase"):
+        source.send(minted[:-1] + b"\x01")
+
+
+def test_a_pruned_node_knows_the_coins_that_are_left(
+    book: Book, rpc: CorePlace, core: CoreDouble, tmp_path: Path
+) -> None:
+    core.prune_height = 60
+    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
+    try:
+        assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
+        assert core.asked.count("scantxoutset") == 1
+    finally:
+        core.prune_height = 0
+        source.close()
+
+
+def test_without_an_index_of_filters_all_blocks_are_read(
+    book: Book, rpc: CorePlace, core: CoreDouble, tmp_path: Path
+) -> None:
+    core.has_filters = False
+    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
+    try:
+        assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
+    finally:
+        core.has_filters = True
+        source.close()
+
+
+def test_several_sources_must_agree(
+    book: Book, rpc: CorePlace, electrum: ElectrumPlace, core: CoreDouble, tmp_path: Path
+) -> None:
+    places = [NodePlace(core.node.where), electrum, rpc]
+    source = reach(tmp_path / "headers.sqlite3", "regtest", places)
+    try:
+        caught_up(source, core)
+        assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
+    finally:
+        source.close()
+
+
+def test_the_cookie_opens_it_and_nothing_else_does(core: CoreDouble, tmp_path: Path) -> None:
+    url, cookie, headers = f"http://127.0.0.1:{core.port}", tmp_path / ".cookie", tmp_path / "headers.sqlite3"
+    with pytest.raises(ChainFault, match="no cookie file"):
+        reach(headers, "regtest", [CorePlace(url, cookie)])
+    cookie.write_text(COOKIE)
+    source = reach(headers, "regtest", [CorePlace(url, cookie)])
+    assert source.follow().height == core.node("getblockcount")
+    source.close()
+    cookie.write_text("__cookie__:of-yesterday")
+    with pytest.raises(ChainFault, match="wrong user, password or cookie") as fault:
+        reach(headers, "regtest", [CorePlace(url, cookie)])
+    assert "yesterday" not in str(fault.value)
+
+
+def test_one_that_hides_a_payment_is_noticed(
+    book: Book, rpc: CorePlace, electrum: ElectrumPlace, core: CoreDouble, tmp_path: Path
+) -> None:
+    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc, electrum])
+    caught_up(source, core)
+    assert isinstance(source, Agreeing)
+    liar = source._sources[1]
+    liar._learn = lambda scripts: liar._known.update(dict.fromkeys(scripts, ()))
+    try:
+        with pytest.raises(Disagreement, match="who was paid"):
+            heights(book, source)
+    finally:
+        source.close()

@@ -1,0 +1,69 @@
+"""What a client gives back of a request that another signs last."""
+
+from __future__ import annotations
+
+import pytest
+from worlds.cosigned import CosignedWorld
+from worlds.evil import EvilCoordinator
+from worlds.outside import Outsiderly
+from worlds.spends import payment
+from worlds.wire import Envelope
+from worlds.world import World
+
+from cluster.devices import client_views
+from cluster.devices.asked import Asked, same_request
+from cluster.devices.client_views import SigningView
+from cluster.letters.kinds import Kind, PartlySigned, SignerPart
+from cluster.records.journal import CosigningKept, read
+
+FIRST = (SignerPart(0, (bytes(66),), (b"\x01" * 32,)),)
+SECOND = (SignerPart(0, (bytes(66),), (b"\x02" * 32,)),)
+
+
+def given_back(
+    monkeypatch: pytest.MonkeyPatch, earlier: tuple[SignerPart, ...]
+) -> tuple[tuple[SignerPart, ...], list[tuple[SignerPart, ...]]]:
+    """The parts that are given back of a request with these on record, once others are heard; and what is recorded."""
+    world = World()
+    asked = world.request(wallet := world.make_wallet(), payment(wallet))
+    view = SigningView(Asked(asked.subject, asked.request, 2**40, parts=earlier))
+    request_id = asked.subject.request_id
+    world.client.signing[request_id] = view
+    monkeypatch.setattr(client_views, "check_parts", lambda *_: None)
+    said = EvilCoordinator(world).mouth.say(
+        Kind.PARTLY_SIGNED,
+        world.seats["client"].identity.public,
+        PartlySigned(SECOND),
+        wallet_id=wallet.wallet_id,
+        request_id=request_id,
+        expires_at_ms=world.now.wall_ms + 1_000,
+    )
+    for _ in range(2):
+        world.deliver(Envelope("coord", "client", said.letter, said.signature))
+    entries = [read(record) for record in world.seats["client"].disk]
+    return view.parts, [entry.parts for entry in entries if isinstance(entry, CosigningKept)]
+
+
+def test_the_partly_signed_request_that_went_out_is_given_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another session's would be a second file for the nonces of whoever signs last."""
+    assert given_back(monkeypatch, FIRST) == (FIRST, [])
+
+
+def test_the_first_partly_signed_request_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert given_back(monkeypatch, ()) == (SECOND, [SECOND])
+
+
+@pytest.mark.parametrize("out", [True, False])
+def test_a_request_is_known_again_by_the_nonces_of_whoever_signs_last(out: bool) -> None:
+    """With another note too, and for ever once a file went out: a second file would take that one's key."""
+    world = CosignedWorld("musig2")
+    psbt = world.committed()
+    view = world.gets_file(psbt, "rent")
+    parts = view.parts if out else ()
+    expired = Asked(view.subject, view.request, expires_at_ms=1, parts=parts)
+    alive = Asked(view.subject, view.request, expires_at_ms=2**50)
+    same = world.asks(psbt, "rent for october").subject
+    anew = world.asks(world.committed(core=Outsiderly("core", life=1)), "rent").subject
+    assert same_request([expired], same, 2) is (expired if out else None)
+    assert same_request([expired, alive], same, 2) is (expired if out else alive)
+    assert same_request([expired, alive], anew, 2) is None

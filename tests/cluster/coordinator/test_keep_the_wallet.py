@@ -1,0 +1,142 @@
+"""Every disk burned, the sheets and the print made during the ceremony are left, and the coordinator's words."""
+
+from __future__ import annotations
+
+import pytest
+from worlds.losing import lose
+from worlds.spends import STRANGER, payment
+from worlds.wire import Envelope
+from worlds.world import World
+
+from cluster.devices.client_views import SigningView
+from cluster.letters.codec import Mouth, encode
+from cluster.letters.kinds import HeldList, HeldWallet, HeldWalletId, Kind
+from cluster.records.clocks import RecoveredKept
+from cluster.records.journal import CopyConfirmed, RosterKept, UsedKept, WalletComplete, WalletKept, note
+from cluster.wallets.wallet import Wallet, known_keys
+
+
+def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) -> None:
+    """What `assent recover --backup` writes (cluster/cli/recovery.py, _records)."""
+    seat, at_ms, wallet_id = world.seats[name], world.now.wall_ms, wallet.wallet_id
+    vault = seat.vault
+    assert vault is not None
+    again = vault.recover(wallet.charter, wallet.recovery_data, known_keys({}))
+    records = [
+        note(RosterKept(at_ms, encode(world.roster))),
+        note(RecoveredKept(at_ms, confirmed=False)),
+        note(
+            WalletKept(
+                at_ms, encode(wallet.charter), vault.seal(wallet_id, wallet.recovery_data, world.entropy())
+            ),
+            wallet_id,
+        ),
+        note(CopyConfirmed(at_ms, vault.acknowledge(again, world.entropy())), wallet_id),
+    ]
+    records += [note(WalletComplete(at_ms, acks), wallet_id)] if acks else []
+    records += [note(UsedKept(at_ms, 0, 0), wallet_id)]
+    world.stop(name)
+    seat.disk = records
+    world.restart(name)
+
+
+def brings(world: World, name: str, *wallets: Wallet) -> None:
+    """A node says that it holds these, and hands them in when it is asked, without any proof."""
+    mouth = Mouth(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
+    for wallet in wallets:
+        lists = HeldList((HeldWalletId(wallet.wallet_id, 0, 0),), ())
+        held = HeldWallet(encode(wallet.charter), wallet.recovery_data, (), ())
+        for kind, body in ((Kind.HELD_LIST, lists), (Kind.HELD_WALLET, held)):
+            signed = mouth.say(
+                kind,
+                world.seats["coord"].identity.public,
+                body,
+                wallet_id=wallet.wallet_id,
+                expires_at_ms=world.now.wall_ms + 1_000,
+            )
+            world.deliver(Envelope(name, "coord", signed.letter, signed.signature))
+
+
+def story(with_acks: bool, nodes: tuple[str, ...]) -> tuple[World, SigningView]:
+    world = World()
+    wallet = world.make_wallet()
+    world.run(ms=2_000)
+    plan = next(iter(world.node("node0").keygen.plans.values()))
+    for name in world.node_names:
+        world.stop(name)
+    for name in nodes:
+        rebuild(world, name, wallet, plan.acks if with_acks else ())
+    lose(world)
+    world.run(ms=40_000)
+    view = world.request(wallet, payment(wallet, script=STRANGER))
+    world.run(lambda: view.final is not None, ms=120_000)
+    return world, view
+
+
+def test_with_the_acknowledgements_it_signs_as_before() -> None:
+    _, view = story(True, ("node0", "node1"))
+    assert view.final is not None
+
+
+def test_with_the_print_of_the_ceremony_two_of_three_sign_as_before() -> None:
+    world, view = story(False, ("node0", "node1"))
+    assert view.final is not None, (view.state, view.codes, set(world.coordinator.keygen.wallets))
+
+
+def test_with_the_print_of_the_ceremony_even_all_three_sign_as_before() -> None:
+    world, view = story(False, ("node0", "node1", "node2"))
+    assert view.final is not None, (view.state, view.codes, set(world.coordinator.keygen.wallets))
+
+
+def test_where_all_must_sign_the_rebuilt_wallet_shows_its_addresses() -> None:
+    """Whoever keeps it has everybody's acknowledgement at once, and nobody is left to be asked."""
+    world = World(3, 3)
+    wallet = world.make_wallet()
+    for name in world.node_names:
+        rebuild(world, name, wallet, ())
+    lose(world)
+    assert world.run(
+        lambda: all(
+            world.node(name).keygen.wallets[wallet.wallet_id].may_receive for name in world.node_names
+        )
+    )
+
+
+def test_one_node_cannot_flood_the_true_wallet_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It hands in one false wallet after the other, between the words of two honest nodes."""
+    monkeypatch.setattr("cluster.coordinator.held_wallets.MAX_DOUBTED", 2)
+    world = World()
+    wallet = world.make_wallet()
+    for name in ("node1", "node2"):
+        rebuild(world, name, wallet, ())
+        world.stop(name)
+    world.stop("node0")
+    lose(world)
+    world.restart("node1")
+    world.run(ms=8_000)
+    doubted = world.coordinator._rebuilding._wallets._doubted
+    assert len(doubted) == 1, "the true one waits for another node"
+    false = [World(seed=seed).make_wallet(index, str(seed)) for index, seed in enumerate(range(2, 5))]
+    brings(world, "node0", *false)
+    assert len(doubted) == 3
+    world.restart("node2")
+    assert world.run(lambda: wallet.wallet_id in world.coordinator.keygen.wallets)
+
+
+def test_other_recovery_data_handed_in_first_does_not_stand_in_the_way_of_the_true() -> None:
+    """Every member signed both, as in a ceremony that was begun anew; or one signed its own part twice."""
+    world = World()
+    wallet, other = world.make_wallet(), World(seed=2).make_wallet()
+    assert wallet.charter == other.charter
+    assert wallet.recovery_data != other.recovery_data
+    for name in world.node_names:
+        world.stop(name)
+    for name in ("node1", "node2"):
+        rebuild(world, name, wallet, ())
+        world.stop(name)
+    lose(world)
+    brings(world, "node0", other)
+    for name in ("node1", "node2"):
+        world.restart(name)
+    world.run(ms=40_000)
+    assert world.coordinator.keygen.wallets[wallet.wallet_id].recovery_data == wallet.recovery_data

@@ -1,0 +1,44 @@
+"""Another client's nonsense under a request's id must not keep the request from a coordinator that lacks it."""
+
+from __future__ import annotations
+
+from worlds.spends import payment
+from worlds.world import ScriptedJudge, World
+
+from cluster.letters.codec import Mouth
+from cluster.letters.kinds import Decision, Kind, Request
+
+
+class TwoClients(World):
+    """A world of two clients."""
+
+    clients = ("client", "other")
+
+
+def asking(name: str) -> ScriptedJudge:
+    """A node whose owner is asked, so that the request stays open."""
+    return ScriptedJudge(name, decide=lambda subject, said: Decision.APPROVE if said else Decision.ASK)
+
+
+def test_a_request_outlives_its_coordinator_though_a_lie_bears_its_id() -> None:
+    world = TwoClients(coordinators=("coord", "spare"), judges=asking)
+    wallet = world.make_wallet()
+    world.run(ms=15_000)  # the spare has the wallet too
+    request_id = world.request(wallet, payment(wallet)).subject.request_id
+    world.run(ms=3_000)
+    spare, other = world.seats["spare"], world.seats["other"].identity
+    lie = Mouth(other, world.roster.cluster_id, b"life" * 4).say(
+        Kind.REQUEST,
+        spare.identity.public,
+        Request(payment(wallet, label="lie"), "", bytes(32), None, ""),
+        wallet_id=wallet.wallet_id,
+        request_id=request_id,
+        expires_at_ms=world.now.wall_ms + 3_600_000,
+    )
+    machine = spare.machine
+    step = machine.receive(other.public, lie.letter, lie.signature, world.now, world.entropy())
+    world.perform("spare", step)
+    world.run(ms=1_000)
+    world.stop("client")
+    world.stop("coord")
+    assert world.run(lambda: machine.signing.jobs.knows(request_id), ms=120_000)

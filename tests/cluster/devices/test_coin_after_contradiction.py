@@ -1,0 +1,41 @@
+"""A PSBT that only the second library refuses is over; its coin can still be spent by another."""
+
+from __future__ import annotations
+
+import pytest
+from worlds.spends import payment
+from worlds.world import World
+
+from cluster.devices.asked import asked_before
+from cluster.devices.wallet_book import WalletBook
+from cluster.letters.codec import encode
+from cluster.records.journal import CharterKept, ClosedKept, RequestKept, WalletKept, note
+from cluster.requests import subject
+from taproot import PsbtRefused
+
+
+@pytest.mark.parametrize("is_closed", [True, False])  # the command may be killed before it has read twice
+def test_what_the_second_reading_refused_does_not_lock_its_coin(
+    is_closed: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = World()
+    wallet = world.make_wallet()
+    [plan] = world.client.keygen.values()
+    exact, bad = encode(wallet.charter), payment(wallet)
+    read = subject.signing_tasks
+
+    def second(psbt: bytes, *args):
+        if psbt == bad:
+            raise PsbtRefused("sighash-failed", "psbt", "the second library cannot read it")
+        return read(psbt, *args)
+
+    monkeypatch.setattr(subject, "signing_tasks", second)
+    view = world.request(wallet, bad)  # as `assent sign` does: asked, written down, and read again
+    assert not view.read_again()
+    bodies = [CharterKept(1, plan.request, exact), WalletKept(1, exact, wallet.recovery_data)]
+    bodies += [RequestKept(2, view.request)]
+    bodies += [ClosedKept(3, view.subject.request_id, "sighash-failed")] if is_closed else []
+    records = [note(body, wallet.wallet_id) for body in bodies]
+    coin = view.subject.spend.inputs[0].outpoint.txid
+    [found] = asked_before(records, WalletBook.of(records).by_id, coin).values()
+    assert bool(found.closed) is is_closed

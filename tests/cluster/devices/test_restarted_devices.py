@@ -1,0 +1,111 @@
+"""After any history a device that starts again equals the one that ran, in everything that outlives a restart."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from worlds.changing import WITH_PEOPLE, ChangingWorld
+from worlds.restarted import check_devices
+from worlds.spends import payment
+from worlds.world import Crash
+
+from cluster.node.owner_words import Freeze, NothingToAnswer, Thaw
+from cluster.requests.drills import copy_digest
+
+DEVICES = ("client", "ann", "bob")
+PEOPLE = DEVICES[1:]
+
+
+@dataclass
+class History:
+    """Three nodes, a client that pays, and two people who look at it and at changes of policies."""
+
+    world: ChangingWorld
+
+    def __post_init__(self) -> None:
+        self.wallets = [self.world.make_wallet()]
+
+    def pay(self, which: int) -> None:
+        wallet = self.wallets[which % len(self.wallets)]
+        self.world.request(wallet, payment(wallet, label=f"{which}"), f"{which % 3}")
+
+    def wait(self, which: int) -> None:
+        self.world.run(ms=(20, 100, 3_000)[which % 3])
+
+    def give_up(self, which: int) -> None:
+        """As its command does when time is over."""
+        client = self.world.client
+        left = [one for one, view in client.signing.items() if view.final is None]
+        if left:
+            step = client.give_up(left[which % len(left)], self.world.now, self.world.entropy())
+            self.world.perform("client", step)
+
+    def new_wallet(self, which: int) -> None:
+        del which
+        index = len(self.wallets)
+        if index < 3:
+            with contextlib.suppress(AssertionError):  # somebody was killed meanwhile
+                self.wallets.append(self.world.make_wallet(index, f"vault{index}"))
+
+    def drill(self, which: int) -> None:
+        wallet = self.wallets[which % len(self.wallets)]
+        copy = copy_digest(wallet)
+        self.world.perform("client", self.world.client.drill(wallet, copy, *self.moment())[1])
+
+    def freeze(self, which: int) -> None:
+        """Now and then a payment has to wait, so that people find it open."""
+        wallet_id = self.wallets[0].wallet_id
+        for name in self.world.node_names:
+            with contextlib.suppress(NothingToAnswer):  # it is not frozen
+                self.world.answer(name, Freeze(wallet_id) if which % 2 else Thaw(wallet_id))
+
+    def says(self, which: int) -> None:
+        """A person looks at what is open, and says yes or no to one of it."""
+        name = PEOPLE[which % 2]
+        person = self.world.person(name)
+        self.world.perform(name, person.look(None, *self.moment()))
+        self.world.run(lambda: person.has_looked, ms=500)
+        if person.views:
+            chosen = list(person.views)[which % len(person.views)]
+            with contextlib.suppress(ValueError):
+                self.world.perform(name, person.says(chosen, which % 3 > 0, *self.moment()))
+
+    def change(self, which: int) -> None:
+        """An owner wants a looser policy, and a person says what they think of it."""
+        name = PEOPLE[which % 2]
+        if not self.world.node("node0").policies.own.pending:
+            self.world.loosen(policy=WITH_PEOPLE)
+        person = self.world.person(name)
+        self.world.perform(name, person.look_at_changes(None, *self.moment()))
+        self.world.run(lambda: person.changes.has_looked, ms=500)
+        for change_id in person.changes.views:
+            with contextlib.suppress(ValueError):
+                self.world.perform(name, person.says_of_change(change_id, which % 3 > 0, *self.moment()))
+
+    def kill(self, which: int) -> None:
+        """A device dies in its next step, before or after the commit, and starts again."""
+        name = DEVICES[which % 3]
+        self.world.crash = Crash(
+            name, self.world.seats[name].steps, ("before", "committed", "sent")[which // 3 % 3]
+        )
+        self.world.run(lambda: self.world.seats[name].machine is None, ms=3_000)
+        self.world.crash = None
+        self.world.restart(name)
+
+    def moment(self):
+        return self.world.now, self.world.entropy()
+
+
+EVENTS = ("pay", "wait", "give_up", "new_wallet", "drill", "freeze", "says", "change", "kill")
+
+
+@settings(max_examples=12)
+@given(st.lists(st.tuples(st.sampled_from(EVENTS), st.integers(0, 17)), min_size=4, max_size=14))
+def test_a_device_that_starts_again_is_the_same(events: list[tuple[str, int]]) -> None:
+    history = History(ChangingWorld(WITH_PEOPLE))
+    for event, which in events:
+        getattr(history, event)(which)
+        check_devices(history.world)

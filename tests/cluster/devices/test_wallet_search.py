@@ -1,0 +1,342 @@
+"""A client gets the wallets of its cluster from coordinators, of which some lie, some hide, and some are old."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+import pytest
+from msgspec.structs import replace
+from worlds.evil import resigned
+from worlds.losing import codes
+from worlds.spends import payment
+from worlds.wire import Envelope
+from worlds.world import World
+
+from cluster.coordinator.coordinator import Coordinator
+from cluster.devices.client import Client
+from cluster.devices.taking import called, lacks, taken, unmistakable
+from cluster.devices.wallet_book import WalletBook, full_name
+from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
+from cluster.letters.codec import Letter, decode, encode, open_letter
+from cluster.letters.kinds import Kind, Status, WalletShown
+from cluster.machine.turn import Turn
+from cluster.node.plans import Plans
+from cluster.wallets.backup import Backup, BackupError
+from cluster.wallets.charter import Charter, LeafPlan
+from cluster.wallets.wallet import Wallet, read_wallet
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+MINUTE_MS = 60_000
+
+
+class Clients(World):
+    """The second client has never heard of any wallet."""
+
+    clients = ("client", "other")
+
+    alone = False
+
+    def charter(self, index: int = 0, name: str = "vault") -> Charter:
+        """Of the first node alone, where it is evil."""
+        charter = super().charter(index, name)
+        return replace(charter, t=1, members=charter.members[:1]) if self.alone else charter
+
+    @property
+    def other(self) -> Client:
+        machine = self.seats["other"].machine
+        assert isinstance(machine, Client)
+        return machine
+
+    def looks(self, *, ms: int = 10_000) -> WalletSearch:
+        search, step = self.other.look_for_wallets(self.now, self.entropy())
+        self.perform("other", step)
+        self.run(lambda: search.is_whole, ms=ms)
+        return search
+
+    def shows(self, search: WalletSearch) -> list[tuple[Backup, Wallet]]:
+        book = self.other.book
+        return [one for one in search.found(book.by_id) if lacks(book, *one)]
+
+    def takes(self, read: list[tuple[Backup, Wallet]], search: WalletSearch) -> None:
+        """As the command does: written down, and read at the next start."""
+        book = self.other.book
+        records = taken(read, book, self.now.wall_ms, lambda one: search.used(one.charter) or (0, 0))
+        self.seats["other"].disk.extend(records)
+        self.restart("other")
+
+
+def far(wallet: Wallet, index: int) -> bytes:
+    """A payment from the address of this index to the next one, with change."""
+    coin = Coin(OutPoint(bytes([index]) * 32, 0), 100_000, WalletPath(0, index))
+    pays = Payment(wallet.public.script(WalletPath(0, index + 1)), 40_000)
+    return build_psbt(wallet.public, coins=[coin], payments=[pays], fee_sats=500, change=WalletPath(1, 3))
+
+
+def test_any_client_takes_the_wallet_and_pays_from_it() -> None:
+    world = Clients()
+    wallet = world.make_wallet()
+    world.stop("client")
+    search = world.looks()
+    world.takes(world.shows(search), search)
+    found = world.other.book.wallets["vault"].wallet
+    assert found == wallet
+    assert found is not None
+    assert found.may_receive
+    request_id, step = world.other.request(found, payment(found), "", world.now, world.entropy())
+    world.perform("other", step)
+    assert world.run(lambda: world.other.signing[request_id].final is not None)
+    assert not world.shows(world.looks()), "nothing is left to take"
+    assert not codes(world)
+
+
+def test_used_addresses_are_known_by_the_word_of_the_nodes() -> None:
+    """Also of those used since the nodes last spoke of it unasked, and not by the coordinator's word."""
+    world = Clients()
+    wallet = world.make_wallet()
+    world.run(ms=5 * MINUTE_MS)
+    view = world.request(wallet, far(wallet, 41))
+    assert world.run(lambda: view.final is not None)
+
+    def hook(envelope: Envelope) -> Iterable[Envelope]:
+        lies = envelope.addressee == "other" and envelope.kind is Kind.WALLET_SHOWN
+        return [resigned(world, envelope, next_receive=90_000) if lies else envelope]
+
+    world.hook = hook
+    search = world.looks()
+    assert world.run(lambda: search.used(wallet.charter) is not None)
+    assert search.used(wallet.charter) == (43, 4)
+    world.takes(world.shows(search), search)
+    taken_ = world.other.book.wallets["vault"].wallet
+    assert taken_ is not None
+    assert taken_.next_indexes == (43, 4)
+
+
+def test_an_old_word_of_nodes_counts_for_nothing() -> None:
+    """The coordinator shows what they said before forty addresses were used."""
+    world = Clients()
+    wallet = world.make_wallet()
+    search = world.looks()
+    kept: list[Status] = []
+
+    def keeps(envelope: Envelope) -> Iterable[Envelope]:
+        if envelope.addressee == "other" and envelope.kind is Kind.STATUS:
+            kept.append(_body(world, envelope))
+        return [envelope]
+
+    world.hook = keeps
+    assert world.run(lambda: search.used(wallet.charter) is not None)
+    world.run(ms=5 * MINUTE_MS)
+    old = tuple(node for one in kept for node in one.nodes if node.heard is not None)
+    assert old
+
+    def shows_old(envelope: Envelope) -> Iterable[Envelope]:
+        if envelope.addressee == "other" and envelope.kind is Kind.STATUS:
+            return [resigned(world, envelope, nodes=old[: world.n])]
+        return [envelope]
+
+    world.hook = shows_old
+    again = world.looks()
+    world.run(ms=20_000)
+    assert again.used(wallet.charter) is None
+    assert "held-old" in world.other.trouble
+
+
+def _body(world: World, envelope: Envelope) -> Status:
+    body = open_letter(envelope.letter, envelope.signature, world.seats[envelope.sender].identity.public).body
+    assert isinstance(body, Status)
+    return body
+
+
+def with_a_leaf_more(shown: WalletShown) -> WalletShown:
+    charter = decode(shown.charter, Charter)
+    mine = LeafPlan("mine", "pk", (0,), 1, older=1)
+    return replace(shown, charter=encode(replace(charter, leaves=(mine,))))
+
+
+@pytest.mark.parametrize(
+    "lie",
+    [
+        with_a_leaf_more,
+        lambda shown: replace(shown, acks=(bytes(64),) * 3),
+        lambda shown: replace(shown, acks=shown.acks[:1]),
+        lambda shown: replace(shown, acks=shown.acks[::-1]),
+        lambda shown: replace(shown, charter=b"no"),
+        lambda shown: replace(shown, recovery_data=b"no"),
+    ],
+)
+@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+def test_what_the_members_have_not_signed_is_no_wallet(
+    lie: Callable[[WalletShown], WalletShown], scheme: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(World, "scheme", scheme)
+    world = Clients(coordinators=("coord", "honest"))
+    wallet = world.make_wallet()
+    world.run(ms=10_000)
+
+    def hook(envelope: Envelope) -> Iterable[Envelope]:
+        if (envelope.sender, envelope.addressee, envelope.kind) != ("coord", "other", Kind.WALLET_SHOWN):
+            return [envelope]
+        machine = world.coordinator
+        said = lie(machine.keygen.kept.shown(wallet.wallet_id))
+        fields = {name: getattr(said, name) for name in said.__struct_fields__}
+        return [resigned(world, envelope, **fields)]
+
+    world.hook = hook
+    search = world.looks()
+    coord = world.seats["coord"].identity.public
+    assert search._shown.keys() == set(search.coordinators)
+    del search._shown[next(one for one in search.coordinators if one != coord)]
+    assert not search.found({})
+    # And it does not stand in the way of what another shows.
+    [(_, found)] = world.looks().found({})
+    assert (found, found.may_receive) == (wallet, True)
+
+
+def test_enough_acknowledgements_let_it_spend_and_all_show_an_address() -> None:
+    """As a coordinator has it that was rebuilt, while a member is away; later the rest is added."""
+    world = Clients()
+    wallet = world.make_wallet()
+
+    def hook(envelope: Envelope) -> Iterable[Envelope]:
+        if envelope.kind is not Kind.WALLET_SHOWN:
+            return [envelope]
+        shown = world.coordinator.keygen.kept.shown(wallet.wallet_id)
+        return [resigned(world, envelope, acks=(shown.acks[0], shown.acks[2]))]
+
+    world.hook = hook
+    search = world.looks()
+    world.takes(world.shows(search), search)
+    kept = world.other.book.wallets["vault"]
+    assert kept.wallet is not None
+    assert (kept.wallet.acked, kept.wallet.may_receive, kept.stage) == ({0, 2}, False, "copied")
+    assert not world.shows(world.looks())
+    world.hook = lambda envelope: [envelope]
+    search = world.looks()
+    world.takes(world.shows(search), search)
+    assert world.other.book.wallets["vault"].stage == "complete"
+
+
+def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One evil node makes a wallet alone, and gives it the name of another: nothing else is false in it."""
+    world = Clients()
+    wallet = world.make_wallet()
+    world.alone = True
+    monkeypatch.setattr(Plans, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
+    false = world.make_wallet(index=1)
+    assert (false.charter.name, false.charter.t, false.charter.n) == ("vault", 1, 1)
+    search = world.looks()
+    new, book = world.shows(search), world.other.book
+    assert len(new) == 2
+    assert unmistakable(book, new) == called("vault", book, new) == []
+    full = full_name(wallet.charter)
+    chosen = called(full, book, new)
+    assert [one for _, one in chosen] == [wallet]
+    world.takes(chosen, search)
+    # The one that is here keeps its name, whatever comes after it.
+    left = world.shows(world.looks())
+    assert unmistakable(world.other.book, left) == called("vault", world.other.book, left) == []
+    world.takes(called(full_name(false.charter), world.other.book, left), search)
+    wallets = world.other.book.wallets
+    assert {name: one.wallet for name, one in wallets.items()} == {
+        "vault": wallet,
+        full_name(false.charter): false,
+    }
+
+
+def test_a_name_stays_with_the_wallet_that_had_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client proposed a wallet, took another one of its name, and then the first is finished after all."""
+    world = Clients()
+    wallet = world.make_wallet()
+    proposed, *finished = (one for one in world.seats["client"].disk if one.wallet_id == wallet.wallet_id)
+    world.alone = True
+    monkeypatch.setattr(Plans, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
+    other = world.make_wallet(index=1)
+    search = world.looks()
+    [read] = [one for one in world.shows(search) if one[1] == other]
+    book = WalletBook.of([proposed])
+    assert not unmistakable(book, [read])
+    book = WalletBook.of([proposed, *taken([read], book, 0, lambda one: (0, 0)), *finished])
+    assert {name: one.wallet for name, one in book.wallets.items()} == {
+        "vault": other,
+        full_name(wallet.charter): wallet,
+    }
+
+
+def test_another_wallet_under_the_id_of_one_that_is_here_is_refused() -> None:
+    world = Clients()
+    wallet = world.make_wallet()
+    search = world.looks()
+    [(backup, _)] = read = world.shows(search)
+    world.takes(read, search)
+    other = replace(wallet.charter, name="other")
+    with pytest.raises(BackupError, match="another wallet than other is here under its id"):
+        lacks(
+            world.other.book,
+            replace(backup, charter=encode(other)),
+            read_wallet(other, wallet.recovery_data, {}),
+        )
+
+
+def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
+    """And whatever is here stays as it was: its acknowledgements, and the addresses that were handed out."""
+    world = Clients()
+    spare = world.make_wallet(0, "spare")
+    search = world.looks()
+    world.takes(world.shows(search), search)
+    key = spare.public.key.key.public_key
+    world.leaves = (LeafPlan("other", "frost", (), 0, 0, 900, spare.wallet_id, key),)
+    main = world.make_wallet(1, "main")
+    search = world.looks()
+    [(backup, found)] = world.shows(search)
+    assert (found, len(backup.others)) == (main, 1)
+    world.takes([(backup, found)], search)
+    kept = {name: one.stage for name, one in world.other.book.wallets.items()}
+    assert kept == {"spare": "complete", "main": "complete"}
+    assert len(taken([(backup, found)], world.other.book, 0, lambda one: (0, 0))) == 0
+
+
+def test_a_coordinator_of_the_first_release_does_not_know_the_question(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """It takes it for one about a request, as it takes an empty question to a node for none."""
+
+    def query(coordinator: Coordinator, letter: Letter, turn: Turn) -> None:
+        if not coordinator.keygen.query(letter, turn):
+            coordinator.signing.query(letter, turn)
+
+    world = Clients()
+    world.make_wallet()
+    monkeypatch.setattr(Coordinator, "_query", query)
+    search = world.looks()
+    assert search.behind == set(search.coordinators)
+    assert not search.listed
+    assert not codes(world), "nobody is blamed"
+
+
+def test_more_wallets_than_are_asked_for_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.devices.wallet_search.MAX_FETCHED", 2)
+    world = Clients()
+    for index in range(4):
+        world.make_wallet(index, f"vault{index}")
+    began_ms = world.now.monotonic_ms
+    search = world.looks()
+    assert len(search.found({})) == 4
+    assert world.now.monotonic_ms - began_ms < 1_000, "none waits until it is asked for again"
+
+
+def test_a_coordinator_that_lists_without_end_is_asked_for_its_first_list() -> None:
+    world = Clients()
+    world.make_wallet()
+    asked: list[Kind] = []
+
+    def hook(envelope: Envelope) -> Iterable[Envelope]:
+        asked.append(envelope.kind)
+        if envelope.kind is Kind.OPEN_LIST:
+            return [resigned(world, envelope, wallets=tuple(world.entropy() for _ in range(64)))]
+        return [envelope]
+
+    world.hook = hook
+    search = world.looks(ms=30_000)
+    assert len(search.listed) == 64
+    assert not search.found({})
+    assert asked.count(Kind.STATUS_QUERY) <= 17 * (MAX_FETCHED + 2)

@@ -1,0 +1,62 @@
+"""An invitation is read as people copy it, and a wrong one costs nothing but a line."""
+
+import pytest
+from worlds.meetings import fresh_invitation
+
+from cluster.errors import UsageError
+from cluster.joining.invitation import Invitation
+
+
+def test_it_is_read_as_people_paste_scan_and_type_it():
+    invitation = fresh_invitation()
+    text = str(invitation)
+    for form in (
+        text,
+        f"  {text}\n",
+        text.replace("-", ""),
+        f"assent:{text}",
+        f"assent join {text}",
+        f"{text[:30]}\n{text[30:]}",
+        f"{text.partition('/')[0]}/{text.partition('/')[2].upper()}",
+    ):
+        assert Invitation.read(form) == invitation
+
+
+def test_its_address_may_be_corrected_by_hand():
+    invitation = fresh_invitation()
+    moved = Invitation.read(str(invitation).replace("127.0.0.1", "home.example"))
+    assert moved.endpoint == "tcp://home.example:7711"
+    assert moved.meeting == invitation.meeting
+    assert moved.line_key.public == invitation.line_key.public
+
+
+def test_one_wrong_letter_is_noticed():
+    text = str(Invitation("127.0.0.1:7711", bytes(range(16))))  # 12 bits miss one change in 4096
+    for at in range(text.index("/") + 1, len(text)):
+        if text[at] != "-":
+            other = "a" if text[at] != "a" else "b"
+            with pytest.raises(UsageError, match=r"letter .* is wrong"):
+                Invitation.read(text[:at] + other + text[at + 1 :])
+
+
+@pytest.mark.parametrize(
+    ("change", "says"),
+    [
+        (lambda text: text[:-1], "27 letters"),
+        (lambda text: "hello", "looks like"),
+        (lambda text: "", "looks like"),
+        (lambda text: text.partition("/")[2], "looks like"),
+        (lambda text: text[:-1] + "!", "none of"),
+        (lambda text: text[:-1] + "é", "none of"),
+        (lambda text: text.replace(":7711", ""), "looks like"),
+    ],
+)
+def test_what_is_wrong_with_it_is_said(change, says):
+    with pytest.raises(UsageError, match=says):
+        Invitation.read(change(str(fresh_invitation())))
+
+
+def test_its_secret_is_in_no_repr():
+    invitation = fresh_invitation()
+    assert invitation.secret.hex() not in repr(invitation)
+    assert repr(invitation.secret) not in repr(invitation)

@@ -1,0 +1,135 @@
+"""Whoever has a node's clock, its switch and its owner's commands ends no freeze and no cooldown before its time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from worlds.changing import HOUR_MS, OWNER_ALONE, looser
+from worlds.wrong_clocks import WrongClocks
+
+from cluster.letters.kinds import Kind
+from cluster.node.owner_words import ClockConfirmed, Freeze
+from cluster.wallets.wallet import Wallet
+
+FREEZE_MS, COOLDOWN_MS = 72 * HOUR_MS, 24 * HOUR_MS
+DAY_MS = 24 * HOUR_MS
+CLOCKS = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}
+
+
+class Thief:
+    """Has node0 of a 2-of-3; the other two are honest, and their clocks are right."""
+
+    def __init__(self) -> None:
+        self.world = WrongClocks(OWNER_ALONE)
+        self.wallet: Wallet = self.world.make_wallet()
+        self.world.run(ms=1_000)
+        self.frozen_ms: int | None = None
+        self.asked_ms: int | None = None
+
+    # What may happen.
+
+    def sets(self, ms: int) -> None:
+        """The wall clock is wrong by so much from here on."""
+        self.world.wrong_ms["node0"] = ms
+
+    def confirms(self, _: int) -> None:
+        """Its owner swears to whatever it shows."""
+        self.world.answer("node0", ClockConfirmed())
+
+    def is_off(self, ms: int) -> None:
+        """The machine is switched off for so long."""
+        self.world.stop("node0")
+        self.world.advance(abs(ms))
+        self.world.restart("node0")
+
+    def waits(self, ms: int) -> None:
+        """It runs for so long."""
+        self.world.advance(abs(ms))
+
+    def silences(self, ms: int) -> None:
+        """The coordinator, which is the thief's too, drops what nodes say of their clocks, or carries it again (0)."""
+        self.world.hook = lambda envelope: [] if ms and envelope.kind in CLOCKS else [envelope]
+
+    def hears(self, _: int) -> None:
+        """Another node freezes the wallet, once; it is heard only by a clock that is right."""
+        if self.frozen_ms is None:
+            self.world.answer("node1", Freeze(self.wallet.wallet_id, everywhere_ms=FREEZE_MS))
+            self.frozen_ms = self.world.now.monotonic_ms
+
+    def loosens(self, _: int) -> None:
+        """The owner proposes a looser policy, where the clock allows it."""
+        if self.asked_ms is None and not self.world.watch.judges["node0"].clock_in_doubt:
+            self.world.propose_policy("node0", looser(OWNER_ALONE))
+            self.asked_ms = self.world.now.monotonic_ms
+
+    # What must hold.
+
+    def look(self) -> None:
+        """Compare with the time that really passed."""
+        now_ms, node = self.world.now.monotonic_ms, self.world.node("node0")
+        heard = node._judge.holds.of(self.wallet.wallet_id)
+        if self.frozen_ms is not None and heard and now_ms < self.frozen_ms + FREEZE_MS:
+            assert node._judge.frozen(self.wallet.wallet_id), "the freeze ended early"
+        kept = node.policies.profiles.in_force(self.wallet.wallet_id)
+        assert kept is not None
+        if self.asked_ms is None or now_ms < self.asked_ms + COOLDOWN_MS:
+            assert kept.text == OWNER_ALONE, "the cooldown ended early"
+
+
+ACTIONS: tuple[Callable[[Thief, int], None], ...] = (
+    Thief.sets, Thief.confirms, Thief.is_off, Thief.waits, Thief.silences, Thief.hears, Thief.loosens,
+)  # fmt: skip
+TIMES = st.sampled_from([0, 0, 0, 1, -1, 2, -2, 60, -60, 23 * 60, -23 * 60, 71 * 60, -71 * 60, 10**6]).map(
+    lambda minutes: minutes * 60_000
+)
+
+
+def tried(*deeds: tuple[Callable[[Thief, int], None], int]) -> Thief:
+    """All of these, one after the other, with time enough between them for peers to speak."""
+    thief = Thief()
+    for deed, ms in deeds:
+        deed(thief, ms)
+        thief.look()
+        thief.world.run(ms=25_000)
+        thief.look()
+    return thief
+
+
+def test_an_hour_that_is_set_back_and_right_again_ends_nothing() -> None:
+    """The owner swears that it is four days earlier, and then honest peers say what it is."""
+    back = ((Thief.sets, -4 * DAY_MS), (Thief.confirms, 0), (Thief.sets, 0), (Thief.waits, 0))
+    tried((Thief.hears, 0), (Thief.loosens, 0), *back, *back)
+
+
+def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak() -> None:
+    """The machine was off for ten days, and its owner swears to the hour at which it was switched off."""
+    tried(
+        (Thief.silences, 1),
+        (Thief.is_off, 10 * DAY_MS),
+        (Thief.hears, 0),
+        (Thief.sets, -10 * DAY_MS),
+        (Thief.confirms, 0),
+        (Thief.loosens, 0),
+        (Thief.sets, 0),
+        (Thief.silences, 0),
+        (Thief.waits, 0),
+    )
+
+
+def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
+    """Peers let a clock differ by two minutes: the owner's word between theirs must not make more of them."""
+    one = ((Thief.sets, DAY_MS), (Thief.confirms, 0), (Thief.sets, -50_000), (Thief.sets, 50_000))
+    thief = tried((Thief.hears, 0), (Thief.loosens, 0), *one * 10)
+    holds = thief.world.node("node0")._judge.holds
+    [hold] = holds.of(thief.wallet.wallet_id)
+    left_ms = hold.left_ms(thief.world.node("node0")._judge.budget_time(thief.world.clock("node0")))
+    assert thief.frozen_ms is not None
+    assert left_ms >= FREEZE_MS - (thief.world.now.monotonic_ms - thief.frozen_ms)
+
+
+@settings(max_examples=40)
+@given(st.lists(st.tuples(st.sampled_from(ACTIONS), TIMES), min_size=3, max_size=12))
+def test_nothing_ends_before_its_time(deeds: list[tuple[Callable[[Thief, int], None], int]]) -> None:
+    tried(*deeds)

@@ -1,0 +1,130 @@
+"""A phone by itself: its key, its storage, and what it does when something is wrong. The line is in tests/e2e."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+import pytest
+from worlds.phone_owner import READY, SocketWorld
+
+from cluster.errors import AuthenticationError, StateError, StorageFault, UsageError, WrongPassphrase
+from cluster.machine.step import Outgoing, Step
+from cluster.phone import selfcheck
+from cluster.phone.browser import BrowserPhone
+from cluster.phone.device import device_of, unsealed
+from cluster.phone.phone import Phone
+from cluster.phone.running import Running
+from cluster.phone.world import Journal
+from cluster.records.chain import NO_WALLET, Record
+
+SECRET, PASSKEY = b"f" * 32, b"the passkey's id"
+
+
+def phone_of(world: SocketWorld) -> Phone:
+    return Phone(world, world.records, world.things, READY)
+
+
+def created(role: str = "node") -> tuple[SocketWorld, list[str]]:
+    world = SocketWorld()
+    words = asyncio.run(phone_of(world).create(SECRET, PASSKEY, "phone", role))["words"]
+    return world, words
+
+
+def test_the_seed_lies_sealed_and_opens_with_its_passkey_alone() -> None:
+    world, words = created()
+    phone = phone_of(world)
+    assert phone.state()["stage"] == "joining"
+    assert phone.state()["passkey"] == PASSKEY
+    device = device_of(phone.journal)
+    seed = unsealed(device, SECRET)
+    assert list(seed.words()) == words
+    assert not any(seed.expose() in thing for thing in world.things.values())
+    with pytest.raises(WrongPassphrase):
+        unsealed(device, b"g" * 32)
+    with pytest.raises(WrongPassphrase):
+        unsealed(device, b"")
+    with pytest.raises(StateError, match="its key already"):
+        asyncio.run(phone.create(SECRET, PASSKEY, "phone", "node"))
+
+
+@pytest.mark.parametrize(("name", "role"), [("Phone", "node"), ("", "node"), ("phone", "coordinator")])
+def test_a_bad_name_or_role_makes_nothing(name: str, role: str) -> None:
+    world = SocketWorld()
+    with pytest.raises(UsageError):
+        asyncio.run(phone_of(world).create(SECRET, PASSKEY, name, role))
+    assert not world.things
+
+
+def test_a_phone_without_a_wallet_is_locked_and_says_so() -> None:
+    world, _ = created()
+    phone = phone_of(world)
+    with pytest.raises(AuthenticationError):
+        asyncio.run(phone.ask({"do": "status"}, None))
+    with pytest.raises(StateError, match="go on joining"):
+        asyncio.run(phone.live(SECRET))
+    with pytest.raises(UsageError, match="names no cluster"):
+        asyncio.run(phone.look("#nothing"))
+
+
+def test_another_door_takes_the_passkey() -> None:
+    phone = phone_of(created()[0])
+    with pytest.raises(WrongPassphrase):
+        asyncio.run(phone.move("#d=localhost:1", b""))
+    assert phone.state()["door"] == ""
+    assert asyncio.run(phone.move("#d=localhost:1", SECRET)) == {"door": "localhost:1"}
+
+
+class Talker:
+    """A machine that always has something to remember and to say."""
+
+    def __init__(self) -> None:
+        self.steps = 0
+
+    def tick(self, now, entropy) -> Step:
+        self.steps += 1
+        record = Record("boot", NO_WALLET, bytes([self.steps]))
+        return Step(
+            (record,), (Outgoing(b"c" * 32, b"letter", b"s" * 64), Outgoing(b"x" * 32, b"no", b"s" * 64))
+        )
+
+
+def test_nothing_leaves_before_it_is_on_the_disk_and_nothing_after_that_failed() -> None:
+    world, machine = SocketWorld(), Talker()
+    journal = Journal(world, [], {})
+    running = Running(machine, b"c" * 32, journal, world, lambda: {"anchor": bytes([machine.steps])})
+
+    async def go() -> None:
+        await running.do(machine.tick)
+        assert list(world.said) == [b"s" * 64 + b"letter"]
+        assert (len(world.records), world.things["anchor"]) == (1, b"\x01")
+        world.is_broken = True
+        with pytest.raises(StorageFault):
+            await running.do(machine.tick)
+        world.is_broken = False
+        with pytest.raises(StorageFault, match="open it again"):
+            await running.do(machine.tick)
+
+    asyncio.run(go())
+    assert (len(world.said), len(world.records), machine.steps) == (1, 1, 2)
+
+
+def test_known_answers_are_these_and_a_browser_that_computes_otherwise_opens_nothing(monkeypatch) -> None:
+    selfcheck.check_answers()
+    monkeypatch.setattr(selfcheck, "answers", lambda number: os.urandom(32))
+    with pytest.raises(selfcheck.ConfigError, match="computes wrongly"):
+        selfcheck.check_answers()
+
+
+def test_the_page_gets_one_line_for_what_it_does_wrong() -> None:
+    phone = BrowserPhone(object(), [], [])
+    assert asyncio.run(phone.act("state", "{}")).startswith('{"reply": {"stage": "new"')
+    assert "does not know" in asyncio.run(phone.act("fly", "{}"))
+    assert "no key yet" in asyncio.run(phone.act("live", "{}", SECRET))
+    assert "invites nobody" in asyncio.run(phone.act("look", '{"link": "#d=localhost:7712"}'))
+
+
+def test_a_lost_phone_comes_back_only_with_words_of_that_wallet() -> None:
+    phone = phone_of(SocketWorld())
+    with pytest.raises(selfcheck.ConfigError, match="cannot be used"):
+        asyncio.run(phone.recover("", "{}", "abandon " * 24, PASSKEY, SECRET))

@@ -1,0 +1,131 @@
+"""A node's look at the chain: what others spent is told of until the node has counted it, whatever happens between."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from coincurve import PublicKey
+from worlds.paper_chain import PaperChain
+
+from chain.source import Tip
+from cluster.holdings.book import Book
+from cluster.holdings.sync import follow
+from cluster.judge.chain_news import ChainNews
+from cluster.process import chain_watch
+from cluster.process.chain_watch import ChainWatch
+from taproot import Network, OutPoint, PublicWallet, WalletPath
+
+PUBLIC = PublicWallet.of_key(
+    Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32), gap_limit=5
+)
+ID = b"\x01" * 32
+
+
+class Watching:
+    """A watch over a chain on paper, and the height up to which its node has counted."""
+
+    def __init__(self, folder: Path, chain: Any) -> None:
+        self.chain = chain
+        self.counted_to: int | None = None
+        wallet: Any = SimpleNamespace(public=PUBLIC, next_indexes=(0, 0), wallet_id=ID)
+        place: Any = SimpleNamespace(headers_file=folder / "h", coins_file=lambda _: folder / "coins.sqlite3")
+        config: Any = SimpleNamespace(network="regtest", chain=())
+        self.coins = [
+            self.chain.tx([OutPoint(bytes([i]) * 32, 0)], [(PUBLIC.script(WalletPath(0, 0)), 9)])
+            for i in (1, 2)
+        ]
+        self.chain.mine(self.coins)
+        self.watch = ChainWatch(place, config, lambda: {ID: (wallet, 0)}, lambda: self.counted_to)
+
+    def news(self) -> ChainNews:
+        """The next word."""
+        for _ in range(500):
+            news = self.watch.news()
+            if news is not None:
+                return news
+            time.sleep(0.01)
+        raise AssertionError(f"nothing was heard: {self.watch.trouble}")
+
+    def spend(self, which: int) -> bytes:
+        """A block in which somebody spends one of the coins."""
+        paid = self.chain.tx([OutPoint(self.coins[which].txid, 0)], [(b"\x51", 8)])
+        self.chain.mine([paid])
+        return bytes(paid.txid)
+
+
+@pytest.fixture
+def watching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Watching]:
+    monkeypatch.setattr(chain_watch, "_LOOK_EVERY_S", 0.02)
+    monkeypatch.setattr(chain_watch, "_spent", lambda book, txid: txid)  # on paper no transaction can be read
+    chain: Any = PaperChain()
+    chain.where = "paper"
+    monkeypatch.setattr(chain_watch, "reach", lambda *_: chain)
+    watching = Watching(tmp_path, chain)
+    yield watching
+    watching.watch.close()
+
+
+def test_payments_are_told_of_until_they_are_counted(watching: Watching) -> None:
+    watching.counted_to = watching.news().height
+    first = watching.spend(0)
+    assert watching.news().wallets[ID].spends == (first,)
+    second = watching.spend(1)  # the word before was not believed, or never taken
+    assert watching.news().wallets[ID].spends == (first, second)
+    for _ in range(10):
+        watching.chain.mine([])
+    watching.counted_to = watching.chain.follow().height
+    watching.chain.mine([])
+    while (news := watching.news()).height < watching.counted_to + 1:
+        pass
+    assert news.wallets[ID].spends == ()
+
+
+def test_one_that_a_reorganisation_brought_is_told_of(watching: Watching) -> None:
+    watching.counted_to = watching.news().height
+    watching.chain.mine([])
+    while (news := watching.news()).height < 2:
+        pass
+    watching.counted_to = news.height
+    watching.chain.undo(1)
+    other = watching.spend(0)
+    watching.chain.mine([])
+    while (news := watching.news()).height < 3:
+        pass
+    assert news.wallets[ID].spends == (other,)
+
+
+def test_nothing_is_told_while_another_command_reads_blocks_again(
+    watching: Watching, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """What it has not read yet would look as if it had never been spent."""
+    watching.counted_to = watching.news().height
+    other, again = Book(tmp_path / "coins.sqlite3", PUBLIC), [True]
+
+    def disturbed(*args: Any) -> Tip:
+        tip = follow(*args)
+        if again and tip.height > 1:
+            again.pop()
+            other.forget_above(0)
+        return tip
+
+    monkeypatch.setattr(chain_watch, "follow", disturbed)
+    paid = watching.spend(0)
+    assert watching.news().wallets[ID].spends == (paid,)
+    assert not again
+    other.close()
+
+
+def test_a_fault_of_any_kind_is_shown_and_outlived(watching: Watching) -> None:
+    watching.news()
+    follow, watching.chain.follow = watching.chain.follow, lambda: 1 // 0
+    while not watching.watch.trouble:
+        time.sleep(0.01)
+    assert "ZeroDivisionError" in watching.watch.trouble
+    watching.chain.follow = follow
+    watching.chain.mine([])
+    assert watching.news().height == 2

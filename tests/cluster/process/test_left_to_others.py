@@ -1,0 +1,99 @@
+"""A client's command that waits leaves its data directory to others, and finds its own records again, or none."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.cli.commands import run
+from cluster.errors import StateError
+from cluster.process import device_line
+from cluster.process import party as parties
+from cluster.process.party import Party, opened
+from cluster.records.journal import UsedKept, note, read
+from cluster.storage.datadir import DataDir
+
+
+@pytest.fixture
+def place(tmp_path: Path) -> DataDir:
+    (tmp_path / "pass").write_text("correct horse\n")
+    (tmp_path / "pass").chmod(0o600)
+    for name in ("laptop", "other"):
+        words = ["init", "--role", "client", "--name", "laptop", "--datadir", str(tmp_path / name)]
+        assert run([*words, "--kdf-memory", "19", "--passphrase-file", str(tmp_path / "pass")]) == 0
+    return DataDir(tmp_path / "laptop", "regtest")
+
+
+def used(party: Party) -> list[int]:
+    found = [read(record) for record in party.records]
+    return [one.next_receive for one in found if isinstance(one, UsedKept)]
+
+
+def test_commands_write_in_turn_while_one_waits(place: DataDir) -> None:
+    with opened(place, "client") as waiting:
+        waiting.remember(UsedKept(1, 1, 0))
+        waiting.leave()
+        waiting.leave()
+        with opened(place, "client") as other:
+            other.remember(UsedKept(2, 2, 0))
+        waiting.remember(UsedKept(3, 3, 0))
+        with opened(place, "client") as other:
+            assert used(other) == [1, 2, 3]
+        assert used(waiting) == [1, 2, 3]  # it entered to read them
+        assert waiting.left is None
+
+
+def test_a_command_waits_for_another_and_says_so_when_that_stays(
+    place: DataDir, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(parties, "DEVICE_PATIENCE_S", 0.2)
+    with opened(place, "client") as waiting:
+        with (
+            pytest.raises(StateError, match="another Assent process works here; wait"),
+            opened(place, "client"),
+        ):
+            pass
+        waiting.leave()
+        with (
+            opened(place, "client"),
+            pytest.raises(StateError, match="another Assent process works here; wait"),
+        ):
+            waiting.remember(UsedKept(1, 1, 0))
+
+
+def test_nothing_is_written_over_the_records_of_another(place: DataDir) -> None:
+    with opened(place, "client") as waiting:
+        waiting.remember(UsedKept(1, 1, 0))
+        waiting.leave()
+        shutil.rmtree(place.path)
+        shutil.move(place.root.with_name("other") / "regtest", place.path)
+        with pytest.raises(StateError, match="other records stand here"):
+            waiting.remember(UsedKept(2, 2, 0))
+    with opened(place, "client") as other:
+        assert used(other) == []
+
+
+def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
+    place: DataDir, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock = [100.0]
+    slept: list[float] = []
+    monkeypatch.setattr(device_line, "time", SimpleNamespace(monotonic=lambda: clock[0], sleep=slept.append))
+    with opened(place, "client") as party:
+        records = device_line._InTurns(party)
+        for number in range(1, 81):
+            records.append([note(UsedKept(number, number, 0))])
+            if number == 25:
+                with pytest.raises(StateError, match="another Assent process"):
+                    place.lock(0.3)
+            records.leave(device_line.ALONE_S)
+            if party.left is not None:
+                with opened(place, "client") as other:
+                    assert used(other)[-1] == number
+            clock[0] += 0.0625
+        assert used(party) == list(range(1, 81))
+    # It was left four times, each after a second, and stood aside the one time that another had knocked.
+    assert slept == pytest.approx([0, device_line.ASIDE_S - 0.0625, 0, 0])

@@ -1,0 +1,28 @@
+"""What a process does not use is not loaded: it would cost memory in each of them, and a second look for a reviewer."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+EDGE = "cluster.cli.run, cluster.process.serving"
+NODE = f"{EDGE}_node, cluster.node.node, cluster.owner.node_desk, cluster.judge.policy_judge"
+COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.owner.coordinator_desk"
+NOBODY = {"asyncio", "cryptography", "http.client", "ssl"}
+
+
+@pytest.mark.parametrize(
+    ("modules", "unused"),
+    [
+        ("cluster.cli.wallet_list", NOBODY | {"btclib", "ecc", "frost", "zmq"}),
+        ("cluster.cli.book", NOBODY | {"btclib", "ecc", "zmq"}),
+        (NODE, NOBODY | {"cluster.coordinator", "cluster.devices"}),
+        (COORDINATOR, NOBODY | {"cluster.node", "cluster.peers", "cluster.judge", "cluster.devices"}),
+    ],
+)
+def test_only_what_is_used_is_loaded(modules: str, unused: set[str]) -> None:
+    code = f"import sys, {modules}; print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert not unused & set(done.stdout.split())

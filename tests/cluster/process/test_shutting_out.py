@@ -1,0 +1,54 @@
+"""A process that strangers reach cannot read the secrets that lie beside its own."""
+
+from __future__ import annotations
+
+import ctypes
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+HAS_LANDLOCK = (
+    sys.platform == "linux"
+    and ctypes.CDLL(None).syscall(444, None, ctypes.c_size_t(0), ctypes.c_uint32(1)) > 0
+)
+
+READS = """
+import sys, threading
+from pathlib import Path
+from cluster.process.shutting_out import shut_out
+home = Path(sys.argv[1])
+print(repr(shut_out(home / "node", home / "credentials", home / "missing")))
+def read():
+    for name in ("node/seed", "link", "credentials/pass", "coordinator/seed", "coordinator/new", "beside"):
+        try:
+            (home / "coordinator/new").write_text("new")
+            print(name, (home / name).read_text())
+        except PermissionError:
+            print(name, "-")
+read()
+thread = threading.Thread(target=read)
+thread.start(), thread.join()
+import decimal, sqlite3
+sqlite3.connect(home / "coordinator/db").execute("create table t (a)")
+"""
+
+
+@pytest.mark.skipif(not HAS_LANDLOCK, reason="this system has no Landlock")
+def test_only_what_is_hidden_cannot_be_read(tmp_path: Path) -> None:
+    for name in ("node/seed", "credentials/pass", "coordinator/seed", "beside"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text("text")
+    (tmp_path / "link").symlink_to(tmp_path / "node/seed")
+    done = subprocess.run([sys.executable, "-c", READS, tmp_path], capture_output=True, text=True, check=True)
+    says = (
+        "node/seed -\nlink -\ncredentials/pass -\ncoordinator/seed text\ncoordinator/new new\nbeside text\n"
+    )
+    assert done.stdout == f"''\n{says}{says}"
+
+
+def test_nothing_to_hide(tmp_path: Path) -> None:
+    from cluster.process.shutting_out import shut_out
+
+    assert shut_out(tmp_path / "missing") == ""

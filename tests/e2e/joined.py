@@ -1,0 +1,172 @@
+"""Devices that met by `assent start` and `assent join`: the whole way, typed by people at terminals."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from btclib.tx import Tx
+from e2e.terminals import PROGRAM, Person, Terminal
+from e2e.tour import free_port
+
+from cluster.demo.regtest import RegtestChain
+from cluster.process.control_socket import process_at
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import read_backup
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+
+COMMON = r"\n    ([a-z ]+?) +on every screen"
+OWN = r"\n    ([a-z ]+?) +only on this one"
+ASKED = r"The two words that only (\S+) shows \(or no\): "
+QUICK = ("--kdf-memory", "19")
+FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+
+
+@dataclass
+class Devices:
+    """People, each with one device; `typed` are the terminals at which they sit now."""
+
+    root: Path
+    names: Sequence[str] = ("home", "phone", "offline")
+    treasurers: Sequence[str] = ()
+    port: int = field(default_factory=free_port)
+    typed: dict[str, Terminal] = field(default_factory=dict)
+    invitation: str = ""
+    cost: Sequence[str] = QUICK
+    """How dear a guess of a passphrase is; () for the real one."""
+
+    def __post_init__(self) -> None:
+        self.people = {name: Person(self.root, name) for name in (*self.names, *self.treasurers)}
+
+    @property
+    def host(self) -> str:
+        return self.names[0]
+
+    def start(self, *more: str) -> Terminal:
+        """The first device, up to its invitation."""
+        at = self.begin(self.host, "start", "--listen", f"127.0.0.1:{self.port}", *self.cost, *more)
+        at.answer("called.*: ", self.host)
+        at.answer("How many devices.*: ", str(len(self.names)))
+        at.answer("agree to a payment.*: ", "")
+        if self.treasurers:
+            at.answer("How many treasurers.*: ", str(len(self.treasurers)))
+        self.people[self.host].sets_up(at)
+        self.invitation = at.see(r"assent join (\S+)")[1]
+        return at
+
+    def join(self, name: str, *more: str) -> Terminal:
+        """A further device, up to its sheet."""
+        more += ("--treasurer",) if name in self.treasurers else ()
+        at = self.begin(name, "join", self.invitation, *self.cost, *more)
+        at.answer("called.*: ", name)
+        self.people[name].sets_up(at)
+        return at
+
+    def begin(self, name: str, *words: str) -> Terminal:
+        self.typed[name] = self.people[name].gives(*words)
+        return self.typed[name]
+
+    def compare(self, *names: str) -> None:
+        """Everybody reads the words off the others' screens, and types them."""
+        names = names or tuple(self.people)
+        common = {self.typed[name].see(COMMON)[1] for name in names}
+        assert len(common) == 1
+        own = {name: self.typed[name].see(OWN)[1] for name in names}
+        waiting = {name: 1 if len(self.people) == 2 or not self.several else 2 for name in names}
+        while waiting:
+            for name in tuple(waiting):
+                at = self.typed[name]
+                at.type(own[at.see(ASKED)[1]])
+                waiting[name] -= 1
+                if not waiting[name]:
+                    del waiting[name]
+
+    @property
+    def several(self) -> bool:
+        """Whether the devices have different owners."""
+        return "one person's" not in self.typed[self.host].screen
+
+    def addresses(self) -> set[str]:
+        """The first address on every screen that shows one; all commands have ended well."""
+        found = set()
+        for name, at in self.typed.items():
+            if name in self.names:
+                found.add(at.see(r"\n(bcrt1\w+)\n")[1])
+            assert at.end() == 0, at.screen
+        return found
+
+    def all_the_way(self, *more: str) -> str:
+        """From nothing to the first address."""
+        self.start(*more)
+        for name in (*self.names[1:], *self.treasurers):
+            self.join(name)
+        self.compare()
+        [address] = self.addresses()
+        return address
+
+    def run(self, name: str, *words: str) -> subprocess.CompletedProcess[str]:
+        """One command of a device that asks nothing."""
+        return subprocess.run(
+            [*PROGRAM, *words], env=self.people[name].full_env, capture_output=True, text=True, check=False
+        )
+
+    def close(self) -> None:
+        """End everything that runs."""
+        for at in self.typed.values():
+            at.kill()
+        for name in self.names:
+            self.run(name, "stop")
+
+
+class Purse:
+    """What the wallet owns on a private chain, and payments from it."""
+
+    def __init__(self, devices: Devices, chain: RegtestChain, address: str) -> None:
+        self.devices, self.chain = devices, chain
+        txid, vout, sats = chain.fund(address_to_script(address, Network.REGTEST))
+        self.coin = Coin(OutPoint(txid, vout), sats, WalletPath(0, 0))
+        self.paid = 0
+
+    def writes(self, sats: int) -> Path:
+        """A payment that nobody has signed yet."""
+        backup = root_of(self.devices, "phone").backup_dir / "savings.json"
+        public = read_backup(backup.read_bytes())[1].public
+        self.paid += 1
+        file = self.devices.root / f"{self.paid}.psbt"
+        change = WalletPath(1, self.paid)
+        payment = Payment.to_address(FRIEND, sats, Network.REGTEST)
+        psbt = build_psbt(public, coins=[self.coin], payments=[payment], fee_sats=1_000, change=change)
+        file.write_bytes(psbt)
+        return file
+
+    def wakes(self, *names: str) -> None:
+        """What another test has stopped runs again."""
+        for name in names:
+            if not process_at(root_of(self.devices, name).control_socket):
+                at = self.devices.begin(name, "run")
+                at.answer("Passphrase: ", f"the passphrase of {name}")
+                at.see("this device runs")
+
+    def asks(self, sats: int, name: str = "home") -> Terminal:
+        """One command more."""
+        self.wakes("home", "phone")
+        file = self.writes(sats)
+        at = self.devices.begin(name, "sign", str(file), "--tx")
+        at.answer("Passphrase: ", f"the passphrase of {name}")
+        return at
+
+    def pays(self, sats: int) -> None:
+        """And Bitcoin Core's validation code accepts a block with it."""
+        at = self.asks(sats)
+        transaction = bytes.fromhex(at.see(r"\n(0[12]0000000001[0-9a-f]+)\n")[1])
+        assert at.end() == 0, at.screen
+        self.chain.mine([transaction])
+        left = self.coin.amount_sats - sats - 1_000
+        vout = [one.value for one in Tx.parse(transaction).vout].index(left)
+        self.coin = Coin(OutPoint(self.chain.txid(transaction), vout), left, WalletPath(1, self.paid))
+
+
+def root_of(devices: Devices, name: str) -> DataDir:
+    return DataDir(devices.people[name].home / ".local/share/assent", "regtest")

@@ -1,0 +1,47 @@
+"""Owners who answer at once: over the control sockets, without the start of a program."""
+
+from __future__ import annotations
+
+from e2e.warm import WarmCluster
+
+from cluster.demo.local_cluster import NETWORK
+from cluster.errors import ClusterError
+from cluster.owner.node_desk import proof_of
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import read_backup
+
+
+class Owners(WarmCluster):
+    """A local cluster with such owners."""
+
+    def say_yes(self, node: str, subject: str, *, yes: bool = True) -> None:
+        """`assent approve`, or `refuse`, without the start of a program."""
+        place = DataDir(self.datadir(node), NETWORK)
+        passphrase = (self.root / f"{node}.passphrase").read_bytes().strip()
+        identity = unseal_seed(place, passphrase).keys(NETWORK).identity()
+        challenge = self.ask(node, {"do": "challenge"})["challenge"]
+        answer = {"do": "answer", "id": subject, "yes": yes, "challenge": challenge}
+        self.ask(node, proof_of(answer, identity.sign))
+
+    def show_copy(self, node: str, wallet: str) -> None:
+        """`assent backup show` and `check`, without the start of a program."""
+        file = str(self.ask(node, {"do": "backup", "wallet": wallet})["file"])
+        (self.root / f"{node}.{wallet}.json").write_text(file)
+        made = read_backup(file.encode())[1]
+        shown = {"wallet_id": made.wallet_id.hex(), "acknowledgement": made.acknowledgement.hex()}
+        self.ask(node, {"do": "copy", **shown})
+
+    def owners_answer(self, wallet: str) -> None:
+        """Every owner who can be asked says yes to whatever waits about this wallet."""
+        for node in self.nodes:
+            if node not in self.running:
+                continue
+            try:
+                for entry in self.pending(node):
+                    if entry["wallet"] == wallet and entry["kind"] == "wallet":
+                        self.say_yes(node, str(entry["id"]))
+                    elif entry["wallet"] == wallet and entry["kind"] == "copy":
+                        self.show_copy(node, wallet)
+            except ClusterError:
+                pass  # it was killed meanwhile: its owner finds the same question again

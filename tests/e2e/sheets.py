@@ -1,0 +1,20 @@
+"""The paper that an owner has: a party's 24 words."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from cluster.demo.local_cluster import NETWORK, LocalCluster
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
+
+
+def sheet(cluster: LocalCluster, name: str) -> Path:
+    """A party's 24 words, in a private file."""
+    passphrase = (cluster.root / f"{name}.passphrase").read_bytes().strip()
+    file = cluster.root / f"{name}.words"
+    descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    with os.fdopen(descriptor, "w") as out:
+        out.write(" ".join(unseal_seed(DataDir(cluster.datadir(name), NETWORK), passphrase).words()))
+    return file

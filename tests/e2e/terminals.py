@@ -1,0 +1,125 @@
+"""People at real terminals: what a program shows is read off the screen, and what it asks is typed."""
+
+from __future__ import annotations
+
+import os
+import pty
+import re
+import select
+import signal
+import struct
+import sys
+import termios
+import time
+from collections.abc import Mapping, Sequence
+from fcntl import ioctl
+from pathlib import Path
+
+PROGRAM = [sys.executable, "-c", "from cluster.cli import main; main()"]
+PATIENCE_S = 90.0
+
+
+class Terminal:
+    """One command at a pseudo terminal, and its owner; counts what was typed."""
+
+    def __init__(
+        self, *words: str, env: Mapping[str, str] | None = None, program: Sequence[str] = PROGRAM
+    ) -> None:
+        self.pid, self._terminal = pty.fork()
+        if self.pid == 0:
+            signal.signal(signal.SIGINT, signal.SIG_DFL)
+            os.execve(program[0], [*program, *words], {**os.environ, **(env or {})})
+        ioctl(self._terminal, termios.TIOCSWINSZ, struct.pack("4H", 80, 200, 0, 0))
+        self.screen, self.seen, self.answers = "", 0, 0
+        self.code: int | None = None
+
+    def see(self, pattern: str, patience_s: float = PATIENCE_S) -> re.Match[str]:
+        """Wait until this stands on the screen, behind what was seen before."""
+        end = time.monotonic() + patience_s
+        while (found := re.search(pattern, self.screen[self.seen :])) is None:
+            assert time.monotonic() < end, f"no {pattern!r} on the screen:\n{self.screen}"
+            assert self._read(1), f"ended without {pattern!r}:\n{self.screen}"
+        self.seen += found.end()
+        return found
+
+    def answer(self, pattern: str, text: str) -> re.Match[str]:
+        """Wait for a question, and type the answer."""
+        found = self.see(pattern)
+        self.type(text)
+        return found
+
+    def type(self, text: str, end: str = "\n") -> None:
+        """Type something; the question is written before the terminal stops to echo."""
+        self.answers += 1
+        time.sleep(0.05)
+        os.write(self._terminal, f"{text}{end}".encode())
+
+    def end(self, patience_s: float = PATIENCE_S) -> int:
+        """The exit code, once the command has ended."""
+        end = time.monotonic() + patience_s
+        while self._read(1):
+            assert time.monotonic() < end, f"does not end:\n{self.screen}"
+        return self._waited()
+
+    def kill(self) -> None:
+        """End it as a power cut would."""
+        if self.code is None:
+            os.kill(self.pid, signal.SIGKILL)
+            while self._read(1):
+                pass
+            self._waited()
+
+    def _waited(self) -> int:
+        if self.code is None:
+            os.close(self._terminal)
+            self.code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+        return self.code
+
+    def _read(self, wait_s: float) -> bool:
+        """Take what has come; False once the other end is closed."""
+        if self.code is not None:
+            return False
+        if select.select([self._terminal], [], [], wait_s)[0]:
+            try:
+                piece = os.read(self._terminal, 65_536)
+            except OSError:
+                return False
+            self.screen += piece.decode(errors="replace").replace("\r\n", "\n")
+            return bool(piece)
+        return True
+
+
+class Person:
+    """An owner of one device, in a home directory of its own."""
+
+    def __init__(self, root: Path, name: str) -> None:
+        self.name, self.home = name, root / name
+        self.home.mkdir(exist_ok=True)
+        self.paper: dict[str, str] = {}
+
+    @property
+    def env(self) -> dict[str, str]:
+        return {"HOME": str(self.home), "XDG_DATA_HOME": ""}
+
+    @property
+    def full_env(self) -> dict[str, str]:
+        return {**os.environ, **self.env}
+
+    def gives(self, *words: str) -> Terminal:
+        """Type a command."""
+        return Terminal(*words, env=self.env)
+
+    def sets_up(self, at: Terminal) -> None:
+        """Passphrase and sheet."""
+        at.answer("A passphrase for this device: ", f"the passphrase of {self.name}")
+        at.answer("[Rr]epeat.*: ", f"the passphrase of {self.name}")
+        self.writes_down(at)
+
+    def writes_down(self, at: Terminal) -> None:
+        """Copy the words from the screen, and type two of them back."""
+        shown = at.see(r"Write these 24 words(?s:.*?)Press any key[^\n]*\.\.\.")[0]
+        self.paper = dict(re.findall(r"(\d+)\. ([a-z]+)", shown))
+        assert len(self.paper) == 24
+        at.type("", end=" ")
+        found = at.see(r"From your paper, words (\d+) and (\d+): ")
+        at.type(f"{self.paper[found[1]]} {self.paper[found[2]]}")

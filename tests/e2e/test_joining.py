@@ -1,0 +1,124 @@
+"""From nothing to a first payment on three devices: typed at terminals, judged by Bitcoin Core's rules."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+from pathlib import Path
+
+import pytest
+from e2e.joined import FRIEND, Purse, root_of
+from e2e.terminals import PROGRAM, Terminal
+from e2e.tour import free_port
+
+from cluster.process.control_socket import process_at
+from cluster.storage.datadir import DataDir
+
+pytestmark = pytest.mark.slow
+
+
+def test_the_first_payment_takes_one_command_more(purse: Purse) -> None:
+    purse.pays(150_000)
+
+
+def test_commands_find_their_party(purse: Purse) -> None:
+    devices = purse.devices
+    purse.wakes("home", "phone")
+    for words in (["pending"], ["address"], ["wallets"], ["status"], ["receive"], ["policy", "show"]):
+        done = devices.run("home", *words)
+        assert done.returncode == 0, done
+    assert len({devices.run(name, "address", "--index", "0").stdout for name in ("home", "phone")}) == 1
+    assert (
+        "coordinator home-coordinator"
+        in devices.run(
+            "home", "status", "--datadir", str(root_of(devices, "home").root / "coordinator")
+        ).stdout
+    )
+
+
+def test_what_strangers_reach_has_no_share(purse: Purse) -> None:
+    purse.wakes("home")
+    place = root_of(purse.devices, "home")
+    node = process_at(place.control_socket)
+    coordinator = process_at(DataDir(place.root / "coordinator", "regtest").control_socket)
+    assert 0 < node != coordinator > 0
+    opened = {os.readlink(one) for one in Path(f"/proc/{coordinator}/fd").iterdir() if one.exists()}
+    assert not any(path.startswith(str(place.path)) for path in opened)
+    told = Path(f"/proc/{coordinator}/cmdline").read_bytes()
+    assert b"passphrase" not in told, "it would open the node's seed too"
+    threads = [one.read_text() for one in Path(f"/proc/{coordinator}/task").glob("*/status")]
+    assert all("NoNewPrivs:\t1" in one for one in threads), "each has given up to read what lies beside"
+
+
+def test_after_a_restart_it_pays_while_the_laptop_is_off(purse: Purse) -> None:
+    devices = purse.devices
+    purse.wakes("home", "phone", "offline")
+    assert devices.run("offline", "stop").returncode == 0
+    assert devices.run("home", "stop").returncode == 0
+    again = devices.begin("home", "run")
+    again.answer("Passphrase: ", "the passphrase of home")
+    again.see("this device runs: coordinator, node")
+    purse.pays(150_000)
+    os.kill(again.pid, signal.SIGTERM)  # as a service ends
+    assert again.end() == 0
+    assert "nothing of this device runs" in devices.run("home", "stop").stderr
+
+
+def test_with_a_chain_for_trying_it_pays_an_address(purse: Purse) -> None:
+    """What the first screen of the README says."""
+    devices = purse.devices
+    purse.wakes("home", "phone")
+    chain = devices.begin("home", "regtest", "--port", str(free_port()))
+    chain.see("in another terminal")
+    assert devices.run("home", "balance").stdout == "5_000_000_000sat\n"
+    at = devices.people["home"].gives("pay", FRIEND, "0.001btc")
+    at.answer("Passphrase: ", "the passphrase of home")
+    at.see("sent: |confirmed")
+    chain.see(r"block 10\d: ")
+    assert at.end() == 0, at.screen
+    chain.type("", end="\x03")
+    assert chain.end() == 130
+
+
+def test_the_doctor_names_what_is_left_to_do(purse: Purse) -> None:
+    devices = purse.devices
+    purse.wakes("home", "phone")
+    done = devices.run("phone", "doctor", "--json")
+    found = {one["code"]: one["do"] for one in json.loads(done.stdout)["found"]}
+    assert {"anchor-beside", "no-copy-outside", "one-machine"} <= set(found)
+    assert done.returncode == 3
+    stick = Path("/dev/shm") / f"{devices.root.name}-{os.getpid()}.json"
+    if stick.parent.is_dir() and os.stat(stick.parent).st_dev != os.stat(devices.root).st_dev:
+        try:
+            assert devices.run("phone", "backup", "show", "--out", str(stick)).returncode == 0
+            assert devices.run("phone", "backup", "check", str(stick)).returncode == 0
+        finally:
+            stick.unlink(missing_ok=True)
+        assert "no-copy-outside" not in devices.run("phone", "doctor", "--json").stdout
+    devices.run("phone", "stop")
+    stopped = devices.run("phone", "doctor")
+    assert "this node does not run" in stopped.stdout
+    assert "`assent run`" in stopped.stdout
+
+
+def test_an_unlocked_terminal_pays_without_a_passphrase(purse: Purse) -> None:
+    """One shell: unlocked it pays, locked it asks, and a new wallet wants the passphrase all the same."""
+    devices = purse.devices
+    purse.wakes("home", "phone")
+    file = purse.writes(10_000)
+    program = f"{PROGRAM[0]} -c '{PROGRAM[2]}'"
+    at = Terminal(env=devices.people["home"].env, program=["/bin/sh", "-i"])
+    at.type(f"{program} unlock")
+    at.answer("Passphrase: ", "the passphrase of home")
+    at.see("may ask for payments for 15m")
+    at.type(f"{program} sign {file} --tx")
+    at.see(r"\n0[12]0000000001[0-9a-f]+\n")
+    assert at.screen.count("Passphrase: ") == 1
+    at.type(f"{program} keygen --name second --threshold 2")
+    at.answer("Passphrase: ", "\x03")
+    at.type(f"{program} lock")
+    at.see("locked\n")
+    at.type(f"{program} sign {file} --tx")
+    at.see("Passphrase: ")
+    at.kill()

@@ -1,0 +1,34 @@
+"""A 3-of-5 with two treasurers: seven people, seven commands, one address."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from e2e.joined import Devices
+
+pytestmark = pytest.mark.slow
+
+
+def test_seven_commands_to_the_address(tmp_path: Path) -> None:
+    names = ("home", "office", "shop", "audit", "offline")
+    devices = Devices(tmp_path, names=names, treasurers=("anna", "ben"))
+    try:
+        assert devices.all_the_way("--set-up", "company").startswith("bcrt1p")
+        assert len(devices.typed) == 7
+        assert "3 of 5 must agree" in devices.typed["anna"].screen
+        assert "anna (treasurer), ben (treasurer)" in devices.typed["home"].screen
+        assert (
+            len(
+                {
+                    at.see(r"\n(bcrt1\w+)\n")[1]
+                    for name, at in devices.typed.items()
+                    if name in devices.treasurers
+                }
+            )
+            == 1
+        )
+        done = devices.run("anna", "wallets")
+        assert "savings: 3 of 5" in done.stdout, done
+    finally:
+        devices.close()

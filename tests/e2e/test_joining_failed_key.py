@@ -1,0 +1,49 @@
+"""Owners agreed, and the key was not made in time: the same commands make it all the same."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+from e2e.joined import QUICK, Devices
+from e2e.terminals import Terminal
+
+pytestmark = pytest.mark.slow
+
+GOES = "import cluster.cli.joining.join as it; it.finished = lambda *_, **__: exit(9)"
+"""This device is switched off before it does its part."""
+
+HURRIES = "import cluster.cli.joining.finish as it; it.LIFE_S = 4"
+"""The owners have four seconds for the key, and not a day."""
+
+
+def typed(devices: Devices, name: str, changed: str, *words: str) -> Terminal:
+    program = [sys.executable, "-c", f"{changed}; from cluster.cli import main; main()"]
+    at = Terminal(*words, *QUICK, env=devices.people[name].env, program=program)
+    devices.typed[name] = at
+    return at
+
+
+def test_a_key_that_was_not_made_in_time_is_made_by_the_same_commands(tmp_path: Path) -> None:
+    devices = Devices(tmp_path, names=("home", "phone"))
+    try:
+        home = typed(
+            devices, "home", HURRIES, "start", "--listen", f"127.0.0.1:{devices.port}", "--devices", "2"
+        )
+        home.answer("called.*: ", "home")
+        home.answer("agree to a payment.*: ", "")
+        devices.people["home"].sets_up(home)
+        devices.invitation = home.see(r"assent join (\S+)")[1]
+        phone = typed(devices, "phone", GOES, "join", devices.invitation)
+        phone.answer("called.*: ", "phone")
+        devices.people["phone"].sets_up(phone)
+        devices.compare()
+        assert phone.end() == 9
+        home.see(r"not every owner agreed in time")
+        assert home.end() != 0
+        for name, command in {"home": "start", "phone": "join"}.items():
+            devices.begin(name, command, *QUICK).answer("Passphrase: ", f"the passphrase of {name}")
+        assert len(devices.addresses()) == 1
+    finally:
+        devices.close()

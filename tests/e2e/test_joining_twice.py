@@ -1,0 +1,56 @@
+"""`assent start` and `assent join` given twice, or one for the other: neither writes over what the first has begun."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from e2e.joined import QUICK, Devices
+
+from cluster.cli.joining.progress import PROGRESS_VERSION, Progress, keep
+from cluster.storage.datadir import DataDir
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def devices(tmp_path: Path) -> Iterator[Devices]:
+    made = Devices(tmp_path, names=("home", "phone"))
+    try:
+        yield made
+    finally:
+        made.close()
+
+
+def test_two_at_once(devices: Devices) -> None:
+    """The second would find the first one's directory half made, ask for a passphrase, and then clear it away."""
+    place = DataDir(devices.people["home"].home / ".local/share/assent", "regtest")
+    place.create()
+    keep(place, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
+    first = devices.begin("home", "start", *QUICK)
+    first.see("called")
+    for command in (["start"], ["start", "--devices", "3"]):
+        second = devices.begin("home", *command, *QUICK)
+        found = second.see("goes on here already|called")
+        second.kill()
+        assert "already" in found[0], second.screen
+    first.kill()
+
+
+def test_one_for_the_other(devices: Devices) -> None:
+    """Two owners who both begin; or one who goes on with the wrong command."""
+    home = devices.start()
+    phone = devices.join("phone")
+    phone.see("here: ")
+    phone.kill()
+    home.kill()
+    for name, other, first in (("phone", "start", "join"), ("home", "join", "start")):
+        at = devices.begin(name, other, *QUICK)
+        found = at.see(f"`assent {first}` was interrupted here|: $")
+        at.kill()
+        assert "interrupted" in found[0], at.screen
+    at = devices.begin("phone", "join", "--treasurer", *QUICK)
+    found = at.see("was made as a node|Passphrase: ")
+    assert "node" in found[0], at.screen
+    assert at.end() == 2

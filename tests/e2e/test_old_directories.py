@@ -1,0 +1,106 @@
+"""Directories with a long past: each machine puts it away by itself, starts from there, and forgets nothing."""
+
+from __future__ import annotations
+
+import shutil
+import sqlite3
+import time
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+
+from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.records.journal import ComplaintKept, note
+from cluster.records.snapshots import EVERY
+from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
+
+pytestmark = pytest.mark.slow
+
+ALL = ("home", "phone", "offline", COORDINATOR, CLIENT)
+
+
+FILLER = note(ComplaintKept(1, bytes(32), "letter-late", ()))
+OTHER = note(ComplaintKept(2, bytes(32), "letter-late", ()))
+
+
+def database(cluster: CrashCluster, name: str) -> Path:
+    return DataDir(cluster.datadir(name), NETWORK).database
+
+
+def grow_old(cluster: CrashCluster, name: str) -> None:
+    """As if a machine had run for months."""
+    with Store.open(database(cluster, name)) as store:
+        store.append([FILLER] * EVERY)
+
+
+def passed_over(cluster: CrashCluster, name: str) -> int:
+    """How many records a start does not read."""
+    with Store.open(database(cluster, name)) as store:
+        return store.height - sum(1 for _ in store.standing())
+
+
+def test_a_long_past_is_put_away_and_nothing_is_forgotten(enrolled: Path, tmp_path: Path) -> None:
+    root = tmp_path / "c"
+    shutil.copytree(enrolled, root)
+    with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
+        cluster.start(COORDINATOR, *cluster.nodes)
+        assert cluster.keygen("vault", 2).code == 0
+        first = cluster.payment("vault", "a")
+        signed = cluster.run(CLIENT, "sign", str(first), passphrase=True).need()
+        cluster.stop(COORDINATOR, *cluster.nodes)
+        for name in ALL:
+            grow_old(cluster, name)
+
+        cluster.start(COORDINATOR, *cluster.nodes)
+        assert cluster.run(CLIENT, "wallets").need()["wallets"]
+        time.sleep(5)
+        cluster.stop(COORDINATOR, *cluster.nodes)
+        assert all(passed_over(cluster, name) >= EVERY for name in ALL)
+
+        cluster.start(COORDINATOR, *cluster.nodes)
+        out = str(tmp_path / "again.psbt")
+        again = cluster.run(CLIENT, "sign", str(first), "--out", out, passphrase=True).need()
+        assert again["transaction"] == signed["transaction"]
+        assert cluster.run(CLIENT, "sign", str(cluster.payment("vault", "b")), passphrase=True).code == 0
+        cluster.close()
+        code, report = cluster.judged()
+        assert code == 0, report
+
+
+def test_what_was_altered_before_a_snapshot_is_found_and_nothing_is_signed(
+    enrolled: Path, tmp_path: Path
+) -> None:
+    root = tmp_path / "c"
+    shutil.copytree(enrolled, root)
+    with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
+        cluster.start(COORDINATOR, *cluster.nodes)
+        assert cluster.keygen("vault", 2).code == 0
+        cluster.stop("home")
+        grow_old(cluster, "home")
+        cluster.start("home")
+        time.sleep(5)
+        cluster.stop("home")
+        assert passed_over(cluster, "home") >= EVERY
+        with closing(sqlite3.connect(database(cluster, "home"), isolation_level=None)) as records:
+            query = "SELECT sql FROM sqlite_master WHERE name = 'record_is_never_changed'"
+            [trigger] = records.execute(query).fetchone()
+            [last] = records.execute(
+                "SELECT max(height) FROM record WHERE body = ?", (FILLER.body,)
+            ).fetchone()
+            records.execute("DROP TRIGGER record_is_never_changed")
+            records.execute("UPDATE record SET body = ? WHERE height = ?", (OTHER.body, last))
+            records.execute(trigger)
+        cluster.start("home")
+        deadline = time.monotonic() + 30
+        while not cluster.run("home", "status").need()["heads"]["quarantine"]:
+            assert time.monotonic() < deadline, cluster.log("home")
+            time.sleep(0.2)
+        assert f"record {last} does not follow" in cluster.log("home")
+        cluster.stop("phone")
+        refused = cluster.run(
+            CLIENT, "sign", str(cluster.payment("vault", "a")), "--timeout", "5s", passphrase=True
+        )
+        assert refused.code != 0

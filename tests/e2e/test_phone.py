@@ -1,0 +1,102 @@
+"""A phone joins two ordinary devices by its link, makes a wallet with them, and signs after its owner's yes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from e2e.joined import ASKED, COMMON, FRIEND, OWN, Devices
+from e2e.tour import free_port
+from worlds.phone_owner import PhoneOwner
+
+from cluster.demo.regtest import RegtestChain
+from cluster.errors import AuthenticationError
+from cluster.joining.seat import NameTaken
+from cluster.machine.step import Now
+from cluster.phone.phone import OPEN_MS
+from cluster.wallets.backup import read_backup
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path) -> None:
+    door = f"127.0.0.1:{free_port()}"
+    devices = Devices(tmp_path, names=("home", "offline", "phone"))
+    owner = PhoneOwner()
+    try:
+        home = devices.start("--phone", "--page", "http://127.0.0.1:8080/", "--door", door)
+        link = home.see(r"\n    (http://\S+)\n")[1]
+        offline = devices.join("offline")
+        made = _joined(owner, link, home, offline)
+        assert {at.see(r"\n(bcrt1\w+)\n")[1] for at in (home, offline)} == {made["address"]}
+        assert home.end() == offline.end() == 0
+
+        chain = RegtestChain(tmp_path / "chain")
+        public = read_backup(made["backup"].encode())[1].public
+        txid, vout, sats = chain.fund(address_to_script(made["address"], Network.REGTEST))
+        coin = Coin(OutPoint(txid, vout), sats, WalletPath(0, 0))
+        assert devices.run("offline", "stop").returncode == 0
+        chain.mine([_paid(devices, owner, public, coin, "first")])
+
+        # The phone is closed and opened: from its journal alone, with its passkey, it signs the next one.
+        again = PhoneOwner(owner.closes())
+        owner = again
+        assert owner.phone.state()["stage"] == "member"
+        assert owner.does(lambda: owner.phone.live(None)) == {"needs_secret": True}
+        owner.does(lambda: owner.phone.live(owner.secret))
+        assert _paid(devices, owner, public, coin, "second")
+
+        # Nobody touches it, and it sleeps: only its wall clock goes on.
+        clock = owner.world.now
+        owner.world.now = lambda: Now(clock().wall_ms + OPEN_MS, clock().monotonic_ms)
+        owner.until(lambda: ("locked", {}) in owner.world.events)
+        with pytest.raises(AuthenticationError):
+            owner.asks({"do": "pending"})
+    finally:
+        owner.closes()
+        devices.close()
+
+
+def _joined(owner: PhoneOwner, link: str, home, offline) -> dict:
+    """The phone's way to the table and to the first address, words and all."""
+    phone = owner.phone
+    found = owner.does(lambda: phone.look(link))
+    assert (found["host"], found["network"], found["wanted"]) == ("home", "regtest", 3)
+    assert len(owner.does(lambda: phone.create(owner.secret, b"passkey", "home", "node"))["words"]) == 24
+    with pytest.raises(NameTaken):
+        owner.does(lambda: phone.sit(link, owner.secret))
+    plan = owner.does(lambda: phone.sit(link, owner.secret, "phone"))
+    assert plan["names"] == ["home", "offline", "phone"]
+    assert not any(policy["foreign"] for policy in plan["policies"])
+    assert {at.see(COMMON)[1] for at in (home, offline)} == {" ".join(plan["common"])}
+    own = {"home": home.see(OWN)[1], "offline": offline.see(OWN)[1], "phone": " ".join(plan["own"])}
+    for at in (home, offline):
+        at.type(own[at.see(ASKED)[1]])
+    [asked] = plan["asked"]
+    assert owner.does(lambda: phone.agree({asked: "abandon ability"}, owner.secret)) == {"wrong": asked}
+    return owner.does(lambda: phone.agree({asked: own[asked]}, owner.secret), 180)
+
+
+def _paid(devices: Devices, owner: PhoneOwner, public, coin: Coin, note: str) -> bytes:
+    """Home asks; the phone's owner looks, and says yes with the passkey."""
+    sats = 20_000 if note == "first" else 30_000  # home agrees to so little by itself
+    psbt = build_psbt(
+        public,
+        coins=[coin],
+        payments=[Payment.to_address(FRIEND, sats, Network.REGTEST)],
+        fee_sats=1_000,
+        change=WalletPath(1, 0),
+    )
+    file = devices.root / f"{note}.psbt"
+    file.write_bytes(psbt)
+    at = devices.begin("home", "sign", str(file), "--note", note, "--tx")
+    at.answer("Passphrase: ", "the passphrase of home")
+    [asked] = owner.until(lambda: owner.asks({"do": "pending"})["pending"])
+    assert (asked["sent_sats"], asked["note"], asked["payments"][0]["to"]) == (sats, note, FRIEND)
+    assert not owner.phone._running._vault.is_open
+    owner.asks({"do": "answer", "id": asked["id"], "yes": True}, proven=True)
+    transaction = bytes.fromhex(at.see(r"\n(0[12]0000000001[0-9a-f]+)\n")[1])
+    assert at.end() == 0, at.screen
+    owner.until(lambda: not owner.phone._running._vault.is_open)
+    return transaction

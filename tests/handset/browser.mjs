@@ -1,0 +1,107 @@
+// Chromium as a phone, driven by a test: one JSON object a line in, one out. Each phone has a passkey of its own.
+import { createInterface } from "node:readline";
+import { createRequire } from "node:module";
+
+const packages = createRequire(`${process.env.ASSENT_BROWSER_PACKAGES}/package.json`);
+const { chromium } = packages("playwright-core");
+const browser = await chromium.launch({
+  executablePath: process.env.ASSENT_CHROMIUM,
+  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"],
+});
+const phones = new Map();
+
+const acts = {
+  async open({ phone, url, width = 390, height = 844, dark = false, script = "" }) {
+    const context = await browser.newContext({
+      viewport: { width, height }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, acceptDownloads: true, locale: "en-GB",
+      colorScheme: dark ? "dark" : "light", reducedMotion: "reduce", permissions: ["clipboard-read", "clipboard-write"],
+    });
+    context.setDefaultTimeout(90_000);
+    const page = await context.newPage();
+    const faults = [], hosts = new Set();
+    const listen = (one) => {
+      one.on("console", (said) => said.type() === "error" && faults.push(said.text()));
+      one.on("pageerror", (error) => faults.push(String(error)));
+    };
+    context.on("page", listen);
+    listen(page);
+    context.on("request", (request) => hosts.add(new URL(request.url()).host));
+    const line = await context.newCDPSession(page);
+    await line.send("WebAuthn.enable");
+    await line.send("WebAuthn.addVirtualAuthenticator", { options: {
+      protocol: "ctap2", ctap2Version: "ctap2_1", transport: "internal", hasResidentKey: true, hasUserVerification: true, hasPrf: true,
+      isUserVerified: true, automaticPresenceSimulation: true } });
+    if (script) await context.addInitScript(script);
+    phones.set(phone, { context, page, faults, hosts });
+    await page.goto(url);
+  },
+  async resize({ page }, { width, height, dark }) {
+    await page.setViewportSize({ width, height });
+    await page.emulateMedia({ colorScheme: dark ? "dark" : "light" });
+  },
+  press: ({ page }, { name, role = "button" }) => page.getByRole(role, { name, exact: false }).first().click(),
+  type: ({ page }, { label, text }) => page.getByLabel(label).first().fill(text),
+  async keys({ page }, { keys }) {
+    for (const key of keys) await page.keyboard.press(key);
+  },
+  choose: ({ page }, { label, file }) => page.getByLabel(label).setInputFiles(file),
+  sees: ({ page }, { heading, timeout = 10_000 }) => page.getByRole("heading", { level: 1, name: heading }).waitFor({ timeout }),
+  reads: ({ page }, { text, timeout = 10_000 }) => page.getByText(text).first().waitFor({ timeout }),
+  text: ({ page }) => page.locator("body").innerText(),
+  async picture({ page }, { path, whole = true }) {
+    const size = page.viewportSize();
+    const height = await page.evaluate(() => (document.activeElement?.blur(), document.documentElement.scrollHeight));
+    if (whole) await page.setViewportSize({ ...size, height: Math.max(size.height, height) });
+    await page.screenshot({ path });
+    await page.setViewportSize(size);
+  },
+  run: ({ page }, { script }) => page.evaluate(script),
+  async go({ page }, { url }) {
+    await page.goto("about:blank");
+    await page.goto(url);
+  },
+  reload: async ({ page }) => void (await page.reload()),
+  offline: ({ context }, { off }) => context.setOffline(off),
+  // A refused face blocks the virtual passkey for good, so the page is told what a phone tells it.
+  face: ({ page }, { knows }) => page.evaluate((known) => {
+    const all = navigator.credentials;
+    if (known) delete all.get;
+    else all.get = () => Promise.reject(new DOMException("", "NotAllowedError"));
+  }, knows),
+  async tab(phone, { url }) {
+    const page = await phone.context.newPage();
+    phones.set(url.phone, { ...phone, page });
+    await page.goto(url.at);
+  },
+  faults: ({ faults, hosts }) => ({ faults: faults.splice(0), hosts: [...hosts] }),
+  // What stands out of the screen, and what is too small for a finger.
+  misfits: ({ page }) => page.evaluate(() => {
+    const box = (one) => one.getBoundingClientRect();
+    const out = [...document.querySelectorAll("body *")].filter((one) => box(one).right > innerWidth + 1);
+    const touched = document.querySelectorAll("button, input:not([type=checkbox]), select, textarea, summary, .choice");
+    const small = [...touched].filter((one) => box(one).height && Math.min(box(one).height, box(one).width) < 44);
+    return [...out, ...small].map((one) => one.outerHTML.slice(0, 150));
+  }),
+  async axe({ page }) {
+    await page.evaluate(`${packages("axe-core").source};0`);
+    const { violations } = await page.evaluate(() => window.axe.run());
+    return violations.map(({ id, impact, nodes }) => ({ id, impact, where: nodes.map(({ html }) => html.slice(0, 200)) }));
+  },
+  async close({ context }, { phone }) {
+    phones.delete(phone);
+    await context.close();
+  },
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const { act, ...args } = JSON.parse(line);
+  let said;
+  try {
+    const known = phones.get(args.phone);
+    said = { reply: (await (act === "open" ? acts.open(args) : acts[act](known, args))) ?? null };
+  } catch (error) {
+    said = { error: String(error.message ?? error).slice(0, 2000) };
+  }
+  process.stdout.write(`${JSON.stringify(said)}\n`);
+}
+await browser.close();

@@ -1,0 +1,96 @@
+"""Three real devices of one person, of which the phone is the built page in Chromium."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from e2e.joined import ASKED, COMMON, OWN, Devices
+from e2e.tour import free_port
+from handset.browser import Browser, Phone
+
+STARTS_S = 180.0
+"""A first start beside other work: the interpreter is compiled."""
+
+
+@dataclass
+class Held:
+    """`home` and `offline` sit at terminals; the phone lies in its owner's hand."""
+
+    root: Path
+    browser: Browser
+    page: str = ""
+    """Where the page is; the door serves it unless this says so."""
+    devices: Devices = field(init=False)
+    phone: Phone = field(init=False)
+    door: str = field(init=False)
+    words: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.devices = Devices(self.root)
+        self.door = f"localhost:{free_port()}"
+
+    def join(self) -> str:
+        """From nothing to the first address, which all three show."""
+        self.invite()
+        self.devices.join("offline")
+        self.compare()
+        self.phone.sees("“savings” is ready", STARTS_S)
+        [address] = self.devices.addresses()
+        assert address in "".join(self.phone.text.split())
+        self.phone.press("Done")
+        self.phone.sees("Nothing waits for you")
+        return address
+
+    def invite(self) -> None:
+        """The phone opens the link of the first device, and makes its key."""
+        home = self.devices.start(
+            "--phone", "--door", self.door, *(("--page", self.page) if self.page else ())
+        )
+        self.phone = self.browser.phone(home.see(r"\n    (http://\S+)\n")[1])
+        self.phone.sees("home invites this phone", STARTS_S)
+        self.phone.press("Begin with face or finger")
+        self.phone.sees("24 words", STARTS_S)
+        self.words = re.findall(
+            r"\b[a-z]{3,8}\b", str(self.phone.run("document.querySelector('.seed').innerText"))
+        )
+        assert len(self.words) == 24
+        self.phone.press("Go on without paper")
+        self.phone.sees("Waiting for the others")
+
+    def compare(self) -> None:
+        """Everybody types what only the next screen shows."""
+        typed = {name: self.devices.typed[name] for name in ("home", "offline")}
+        self.phone.sees("Agree to “savings”?", STARTS_S)
+        common, own = (
+            str(self.phone.run(f"document.querySelector('{at}').innerText"))
+            for at in (".words", ".words.own")
+        )
+        assert {at.see(COMMON)[1] for at in typed.values()} == {common}
+        words = {"phone": own, **{name: at.see(OWN)[1] for name, at in typed.items()}}
+        for at in typed.values():
+            at.type(words[at.see(ASKED)[1]])
+        asked = re.search(r"The two words that only (\S+) shows", self.phone.text)
+        assert asked
+        self.phone.type(asked[0], words[asked[1]])
+        self.phone.press("Agree with face or finger")
+
+    def gives(self, *words: str):
+        """A command at the first device, with its passphrase; beside whatever else runs there."""
+        at = self.devices.typed[str(len(self.devices.typed))] = self.devices.people["home"].gives(*words)
+        if words[0] != "regtest":
+            at.answer("Passphrase: ", "the passphrase of home")
+        return at
+
+    def opens(self) -> None:
+        """A face or finger at the locked phone."""
+        self.phone.sees("is locked", STARTS_S)
+        self.phone.press("Open with face or finger")
+        self.phone.sees("for you", STARTS_S)
+
+    def close(self) -> None:
+        """End everything that runs."""
+        self.devices.close()
+        if hasattr(self, "phone"):
+            self.phone.close()

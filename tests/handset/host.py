@@ -1,0 +1,48 @@
+"""A web host for static files, on loopback, with a copy of the built page."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import threading
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from cluster.cli.phone.page_files import page_folder, published
+
+
+class Host(ThreadingHTTPServer):
+    """While it `is_off` it hangs up on everybody."""
+
+    request_queue_size = 64
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.release, self.is_off = folder, published(page_folder(), folder)[0], False
+        super().__init__(("127.0.0.1", 0), partial(_Quiet, directory=str(folder)))
+        self.where = f"localhost:{self.server_port}"
+        self.url = f"http://{self.where}/"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def verify_request(self, *_) -> bool:
+        return not self.is_off
+
+    def another_release(self, name: str, old: str, new: str) -> str:
+        """Change one file, and list it as a build would; the new release."""
+        data = (self.folder / name).read_text().replace(old, new).encode()
+        (self.folder / name).write_bytes(data)
+        listed = json.loads((self.folder / "files.json").read_text())
+        text = json.dumps({**listed, name: {"sha256": hashlib.sha256(data).hexdigest()}})
+        (self.folder / "files.json").write_text(text)
+        before, self.release = self.release, hashlib.sha256(text.encode()).hexdigest()
+        (self.folder / "sw.js").write_text((self.folder / "sw.js").read_text().replace(before, self.release))
+        return self.release
+
+    def server_close(self) -> None:
+        self.shutdown()
+        super().server_close()
+
+
+class _Quiet(SimpleHTTPRequestHandler):
+    def log_message(self, *_) -> None:
+        pass

@@ -1,0 +1,189 @@
+"""The page with a stand-in for its worker: each act is answered here, what a node says by a real node in a small world.
+
+So every state of a request can be looked at in seconds, also the rare ones. The tests with the built page have the real
+worker and real processes.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from queue import Empty, SimpleQueue
+from urllib.parse import urlsplit
+
+from msgspec.json import encode as encode_json
+from worlds.policed import PolicedWorld
+
+from cluster.errors import ClusterError
+from cluster.letters.codec import encode
+from cluster.owner.node_desk import NodeDesk, proof_of
+
+HERE = Path(__file__).parent
+PAGE = HERE.parents[1] / "phone" / "page"
+KINDS = {
+    ".html": "text/html",
+    ".mjs": "text/javascript",
+    ".js": "text/javascript",
+    ".css": "text/css",
+    ".svg": "image/svg+xml",
+    ".png": "image/png",
+    ".webmanifest": "application/manifest+json",
+}
+INSTEAD = {"/worker.mjs": HERE / "standin_worker.mjs", "/sw.js": HERE / "standin_sw.js"}
+
+Said = dict[str, object]
+
+
+class Home(PolicedWorld):
+    """Three devices of one person, at this hour."""
+
+    node_names = property(lambda _: ("home", "phone", "offline"), lambda _, names: None)
+
+    def __init__(self, policy: str, **more: object) -> None:
+        self.start_ms = time.time_ns() // 1_000_000
+        super().__init__(policy, **more)
+
+
+class Worker:
+    """Answers what the page asks of its worker; `acts` are those of joining and of a phone's life, by name."""
+
+    def __init__(
+        self, world: Home | None = None, acts: Mapping[str, Callable[..., object]] | None = None
+    ) -> None:
+        self.world = world
+        self.events: SimpleQueue[Said] = SimpleQueue()
+        self.said: list[Said] = []
+        self.passkey: object = []
+        self.acts = {
+            "state": lambda: {**MEMBER, "passkey": self.passkey},
+            "live": lambda **_: {},
+            "lock": dict,
+            "keep": dict,
+            "holdings": lambda **_: {},
+            **(acts or {}),
+        }
+        self._turn = threading.Lock()
+
+    def answer(self, said: Said) -> Said:
+        """One act of the page: a reply, or an error as the worker puts it."""
+        act, secret = said.pop("act"), said.get("secret")
+        self.said.append({"act": act, **said})
+        try:
+            if act == "ask":
+                return {"reply": self.ask(said["request"], proven=bool(secret))}
+            return {"reply": self.acts[act](**said)}
+        except ClusterError as error:
+            return {"error": str(error)}
+
+    def ask(self, request: Said, *, proven: bool = False) -> Said:
+        """What this phone's own node says; the proof is made as the real worker makes it."""
+        if request["do"] == "others":
+            return {"others": {}}
+        with self._turn:
+            world = self.world
+            seat = world.seats["phone"]
+            desk = NodeDesk(
+                world.node("phone"),
+                encode(world.roster),
+                world.watch.judges["phone"].inner,
+                lambda: seat.disk,
+            )
+            if proven:
+                challenge, _ = desk.handle({"do": "challenge"}, world.now, world.entropy())
+                request = proof_of({**request, **challenge}, seat.identity.sign)
+            facts, step = desk.handle(request, world.now, world.entropy())
+            reply = encode_json(facts)
+            if step is not None:
+                world.perform("phone", step)
+                world.run(ms=500)
+                self.events.put({"event": "step"})
+        return named(json.loads(reply))
+
+    def goes_on(self, what: Callable[[], object]) -> None:
+        """Something happens in the world, and the page hears that there is news."""
+        with self._turn:
+            what()
+        self.events.put({"event": "step"})
+
+
+def named(found: object) -> object:
+    """The world's client under the name that `assent start` would give it."""
+    match found:
+        case dict():
+            return {key: named(value) for key, value in found.items()}
+        case list():
+            return [named(value) for value in found]
+        case "client":
+            return "home-client"
+    return found
+
+
+MEMBER = {
+    "stage": "member",
+    "role": "node",
+    "name": "phone",
+    "network": "regtest",
+    "wallet": "savings",
+    "release": "0" * 64,
+    "door": "",
+    "persisted": True,
+}
+
+
+class Server(ThreadingHTTPServer):
+    """Serves the page's files and the worker's answers on loopback, until the test ends."""
+
+    daemon_threads = True
+
+    def __init__(self, worker: Worker) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.worker = worker
+        self.url = f"http://localhost:{self.server_port}/"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+class Handler(BaseHTTPRequestHandler):
+    """One request of the browser."""
+
+    server: Server
+
+    def do_GET(self) -> None:
+        path = urlsplit(self.path).path
+        file = INSTEAD.get(path, PAGE / (path.lstrip("/") or "index.html"))
+        if not file.is_file():
+            self.send_error(404)
+            return
+        self._give(file.read_bytes(), KINDS[file.suffix])
+
+    def do_POST(self) -> None:
+        said = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if self.path == "/events":
+            with suppress(Empty):  # at once: a page that was closed meanwhile would take the event with it
+                self._give_json(self.server.worker.events.get_nowait())
+                return
+            self._give_json({})
+            return
+        self._give_json(self.server.worker.answer(said))
+
+    def _give_json(self, what: object) -> None:
+        self._give(json.dumps(what).encode(), "application/json")
+
+    def _give(self, body: bytes, kind: str) -> None:
+        self.send_response(200)
+        self.send_header("Content-Type", kind)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def handle(self) -> None:
+        """A page that was closed takes no answer."""
+        with suppress(ConnectionError):
+            super().handle()
+
+    def log_message(self, *_: object) -> None:
+        """Quiet."""

@@ -1,0 +1,3 @@
+// Takes the page over, and keeps nothing.
+addEventListener("install", () => skipWaiting());
+addEventListener("activate", (event) => event.waitUntil(clients.claim()));

@@ -1,0 +1,148 @@
+"""What a phone's node can meet, done once each; every line must be the same natively and in the packed page.
+
+There an import fails that comes late and was not packed, and so does a call that a stand-in lacks.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from hashlib import sha256
+from importlib.machinery import ModuleSpec, PathFinder
+from pathlib import Path
+from random import Random
+
+from btclib_wallet.bolt11 import Bolt11Invoice
+from nacl.bindings import crypto_scalarmult_base
+from nacl.pwhash import argon2id
+from profiles.shipped import NAMES, texts
+
+from cluster.keys.sealed import seal_with_key
+from cluster.keys.seed import Seed
+from cluster.phone.selfcheck import check_answers
+from cluster.settings.files import parse_settings, profile_of_texts
+from cluster.settings.time_zones import _names, zone_of
+from cluster.wallets.backup import qr_png
+from policy.explaining.prose import explain_profile
+from policy.trying.golden import run_cases
+from taproot import Network, address_to_script, require_c_backend
+from taproot.descriptors import branch_scripts
+from taproot.invoices import read_invoice
+from taproot.scripts import describe_script
+from taproot.uri import asked_sats
+
+ROOT = Path(__file__).parents[2]
+Answers = Iterator[tuple[str, object]]
+
+
+class OtherMachines:
+    """Finds in the clone the coordinator and the client that a node talks to; only while those are imported."""
+
+    @staticmethod
+    def find_spec(name: str, *_: object) -> ModuleSpec | None:
+        if not name.startswith("cluster."):
+            return None
+        return PathFinder.find_spec(name, [str(ROOT.joinpath(*name.split(".")[:-1]))])
+
+
+def policies() -> Answers:
+    for name in NAMES:
+        profile = profile_of_texts(texts(name).text, texts(name).base)
+        yield f"prose of {name}", explain_profile(profile)
+        yield f"cases of {name}", [(one.outcome, one.codes) for one in run_cases(profile)]
+    yield "every time zone", [zone_of(name).name for name in sorted(_names())]
+    misspelt = texts("inheritance").text.replace("Europe/Berlin", "berlin")
+    for text in (misspelt, "a: [", "a: &b c", "a: \x01", "ä: 'ö", "a: 1\na: 2", "schema: 1\nnmae: x"):
+        try:
+            profile_of_texts(text, "")
+        except ValueError as refused:
+            yield f"refused {text[:12]!r}", str(refused)
+
+
+def yaml_texts() -> Answers:
+    """The page's libyaml is of another version: both give the same tree, or both refuse."""
+    random = Random(1)
+    pieces = (*"ab1ä:::?,[]{}#-'\"\\/!&*%|> \n\t", ": ", ", ", "- ", "\n  ", "07:00", "---", "...", "\ufeff")
+    frames = (
+        "@",
+        "a: @\n",
+        "a: [@]\n",
+        "a: [b@]",
+        "a: {b: c@}\n",
+        "a: {@}",
+        'a: "@"',
+        "a:\n  - b@\n",
+        "@a: b\n",
+    )
+    for _ in range(10_000):
+        text = random.choice(frames).replace("@", "".join(random.choices(pieces, k=random.randint(1, 4))))
+        try:
+            yield ascii(text), parse_settings(text, "text")
+        except ValueError:
+            yield ascii(text), "refused"
+
+
+def addresses() -> Answers:
+    short, long = "11" * 20, "22" * 32
+    scripts = (
+        f"76a914{short}88ac",
+        f"a914{short}87",
+        f"0014{short}",
+        f"0020{long}",
+        f"5220{long}",
+        "6a0100",
+        "51",
+    )
+    for network in Network:
+        for script in scripts:
+            kind, address = describe_script(bytes.fromhex(script), network)
+            yield f"{kind} on {network.value}", address
+            if address and script[:2] != "52":
+                uri = f"bitcoin:{address}?amount=0.015&label=caf%C3%A9"
+                assert (asked_sats(uri), address_to_script(address, network).hex()) == (1_500_000, script)
+    invoice = Bolt11Invoice.sign(7, "regtest", 1, bytes(32), bytes(32), amount_msat=5_000, description="tea")
+    yield "an invoice, whose payee is recovered", read_invoice(invoice.to_invoice())
+    yield "a bad URI", asked_sats("bitcoin:nothing?amount=x")
+    yield "a QR code", qr_png("bitcoin:")[:24]  # its size; the rest depends on the version of zlib
+
+
+def seeds() -> Answers:
+    secret = bytes(range(32))
+    yield "X25519", crypto_scalarmult_base(secret)
+    yield "Argon2id", argon2id.kdf(16, secret, bytes(16), opslimit=3, memlimit=2**20)
+    yield "sealed", seal_with_key(secret, b"seed", context=b"errand", nonce=bytes(24))
+    words = Seed(bytes(range(32))).words()
+    yield "words of a seed", Seed.from_words(" ".join(words)).words()
+
+
+def clusters() -> Answers:
+    """Key generation, a restart and a payment; without the first node MuSig2 signs by a leaf of its tree."""
+    sys.meta_path.append(OtherMachines)
+    from worlds.policed import FRIENDS, PolicedWorld
+    from worlds.spends import STRANGER, payment
+
+    sys.meta_path.remove(OtherMachines)
+    for scheme in ("frost", "musig2"):
+        world = PolicedWorld(FRIENDS)
+        world.scheme = scheme
+        wallet = world.make_wallet()
+        yield f"{scheme} descriptor", branch_scripts(wallet.public.descriptor(), range(2), Network.REGTEST)
+        for away in ("node2", "node0"):
+            world.stop(away)
+            view = world.request(wallet, payment(wallet, script=STRANGER, label=away))
+            assert world.run(lambda view=view: view.final is not None, ms=600_000), view
+            yield f"{scheme} without {away}", view.final
+            world.restart(away)
+
+
+def main() -> None:
+    require_c_backend()
+    check_answers()
+    answers = [*policies(), *yaml_texts(), *addresses(), *seeds(), *clusters()]
+    for what, answer in answers:
+        print(f"{what}: {sha256(repr(answer).encode()).hexdigest()[:16]} {answer!r:.120}")
+    print(f"{len(answers)} answers")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,298 @@
+"""What an owner can lose, and the pages that help. Each story ends with all coins at another address of the owner's."""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from losses.clusters import BOARDS
+from losses.desk import RESCUE, Desk
+from losses.kinds import MINE, NODES, Kind
+from losses.page import advice, policy, steps
+
+from cluster.demo.local_cluster import COORDINATOR
+
+COORDINATORS, DISK, BURNED = "a-dead-coordinator", "a-disk-dies", "every-disk-burns"
+STOLEN = "dead-phone"
+DEVICE = "If it was the device that asks"
+CANNOT_BE_DRILLED = 6
+"""How `assent drill` ends where somebody who is not a node signs in every quorum."""
+NOTHING_TO_END = 3
+"""How `assent quarantine end` ends where other nodes have vouched meanwhile."""
+WAITS = 5
+"""How `assent policy set` ends where the new policy is looser."""
+
+
+def disk(desk: Desk, name: str) -> None:
+    """A node's disk dies."""
+    other = next(one for one in desk.kind.members if one != name)
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses(name)
+    drill, who_can = steps(DISK, "1. See what is left", 2)
+    desk.types(drill, desk.client, 6)
+    desk.types(who_can, desk.client, phone=name)
+    desk.follow(DISK, "2. Get a copy", other)
+    desk.follow(DISK, "3. Rebuild the node", name, phone=name)
+    desk.follow(DISK, "4. Give it its policy", name, name, "", phone=name)
+    desk.settles()
+    [drill] = steps(DISK, "5. Drill again", 1)
+    desk.types(drill, desk.client, CANNOT_BE_DRILLED if desk.kind.cosigned else 0)
+    desk.pays()
+
+
+def node_for_good(desk: Desk, name: str) -> None:
+    """A node is gone, and so are its words; a thief may have them."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses(name, words=True)
+    desk.follow(STOLEN, "Long before", desk.client, phone=name)
+    if not is_todays(desk.kind):  # its policies have no rescue
+        desk.pays()
+        return
+    left = next(one for one in desk.kind.members if one != name)
+    desk.follow(STOLEN, "1. If it may be stolen", left)
+    desk.lists_coins()
+    desk.follow(STOLEN, "2. Move the coins", desk.client, "")
+    desk.answered()
+    desk.moved()
+
+
+def client(desk: Desk, _: str) -> None:
+    """The only device that asks."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses(desk.client)
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "")
+    desk.pays()
+
+
+def client_for_good(desk: Desk, _: str) -> None:
+    """The client that made the wallet, and its words; the roster has another one."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses(desk.client, words=True)
+    desk.client = "tablet"
+    desk.follow(DISK, DEVICE, "", "", desk.client, "")
+    desk.pays()
+
+
+def person(desk: Desk, _: str) -> None:
+    """The device of a person without whom nothing is paid."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses("ann")
+    desk.follow(DISK, DEVICE, "ann", "", "", "")
+    desk.place = BOARDS
+    desk.pays("ann")
+
+
+def coordinator(desk: Desk, _: str) -> None:
+    """The only coordinator."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses(COORDINATOR)
+    desk.follow(COORDINATORS, "If it was the only one", COORDINATOR, COORDINATOR)
+    desk.pays()
+
+
+def coordinator_for_good(desk: Desk, _: str) -> None:
+    """One coordinator and its words; the roster has another one."""
+    desk.starts(COORDINATOR, "spare", *NODES)
+    desk.loses(COORDINATOR, words=True)
+    desk.follow(COORDINATORS, "If the roster has another", desk.client)
+    desk.pays()
+
+
+def every_coordinator_for_good(desk: Desk, _: str) -> None:
+    """All coordinators and their words, and the client too."""
+    desk.loses(COORDINATOR, "spare", desk.client, words=True)
+    start, _ = steps(RESCUE, "3. If there is no coordinator", 2)
+    for name in desk.kind.members:
+        desk.types(start, name)
+    desk.gathers("home")
+
+
+def state_store(desk: Desk, name: str) -> None:
+    """The place where a node keeps its state besides its own disk."""
+    desk.keeps_state(name)
+    desk.loses("store")
+    desk.file("store").mkdir()
+    desk.cluster.stop(name)
+    desk.follow("keep-state-elsewhere", "Drill: the store dies", name, name)
+    desk.starts(name)
+    desk.pays()
+
+
+def disk_beside_store(desk: Desk, name: str) -> None:
+    """A node's disk, while its state is kept elsewhere too."""
+    desk.keeps_state(name)
+    desk.loses(name)
+    desk.follow("keep-state-elsewhere", "Drill: a node's disk dies", "", name, name, "", "")
+    desk.starts(name)
+    desk.pays()
+
+
+def newest_records(desk: Desk, name: str) -> None:
+    """An old copy of a node's disk was put back."""
+    folder, copy = desk.cluster.datadir(name), desk.file("copy")
+    shutil.copytree(folder, copy)
+    desk.starts(COORDINATOR, *NODES)
+    desk.pays()
+    desk.waits(lambda: desk.is_heard(name))
+    desk.loses(name)
+    shutil.copytree(copy, folder)
+    desk.cluster.start(name)
+    desk.waits(lambda: desk.heads(name)["quarantine"])
+    desk.follow("a-restored-disk", "1. See what it says", name, name)
+    desk.follow("a-restored-disk", "3. If it is gone", name)
+    desk.pays()
+
+
+def every_disk(desk: Desk, printed: str) -> None:
+    """Everything but a print and one sheet of words for each node that must sign."""
+    sheets = desk.burns(printed)
+    recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
+    for name in sheets:
+        desk.types(recover, name, home=name)
+    desk.file("rescue.yaml").write_text(policy(BURNED, "3. Write a policy"))
+    for name in sheets:
+        start, give, insist = steps(BURNED, "4. Start them", 3)
+        desk.types(start, name)
+        desk.types(give, name)
+        desk.types(insist, name, 0, NOTHING_TO_END)
+    desk.place = MINE
+    desk.gathers(sheets[0])
+
+
+def every_disk_but_no_words(desk: Desk, printed: str) -> None:
+    """The same with the words of a coordinator and a client at hand: the wallet lives on."""
+    sheets = desk.burns(printed)
+    desk.follow(COORDINATORS, "If it was the only one", COORDINATOR, COORDINATOR)
+    recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
+    for name in sheets:
+        desk.types(recover, name, home=name)
+        start, give, insist = steps(DISK, "4. Give it its policy", 3)
+        desk.types(start, name)
+        desk.types(give, name, phone=name)
+        desk.types(insist, name, 0, NOTHING_TO_END)
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "")
+    desk.pays()
+
+
+def all_but_one(desk: Desk, _: str) -> None:
+    """Two of three nodes for good, and the client's disk; a year later the laptop signs alone."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses("home", "phone", words=True)
+    desk.loses(desk.client)
+    desk.follow(DISK, DEVICE, "", desk.client, desk.client, "")
+    desk.lists_coins("alone")
+    alone, *_ = steps("inheritance", "The day it is needed", 5)
+    desk.types(alone, desk.client)
+    desk.answered()
+    desk.moved()
+
+
+def owner(desk: Desk, _: str) -> None:
+    """The owner; the daughter has the laptop, and a key of her own."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses("home", "phone", words=True)
+    desk.lists_coins("heirs")
+    _, export, sign, finish, _ = steps("inheritance", "The day it is needed", 5)
+    desk.cosigns(export, sign, finish, desk.client)
+    desk.moved()
+
+
+def passphrase(desk: Desk, name: str) -> None:
+    """A node's passphrase: its disk is whole, and of no use."""
+    desk.file(f"{name}.passphrase").write_text("not the one that was forgotten\n")
+    refused = desk.cluster.run(name, "node", "run", passphrase=True)
+    assert refused.code
+    assert "passphrase" in str(refused.facts)
+    shutil.copy(desk.early, desk.file("copy.json"))
+    _pays_rebuilt(desk, name)
+
+
+def sheet(desk: Desk, name: str) -> None:
+    """A node's words, while it runs."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.file(f"{name}.words").unlink()
+    desk.lost_at = time.monotonic()
+    desk.pays()
+
+
+def every_copy(desk: Desk, name: str) -> None:
+    """All copies of the backup. The client makes a new one, and that one brings a node back."""
+    root, wallet = desk.cluster.root, desk.kind.wallet
+    for copy in (*root.glob(f"*.{wallet}.json"), *root.glob("*/*/backup/*")):
+        copy.unlink()
+    desk.types(f"{advice('every copy of the backup, while')} --out copy.json", desk.client)
+    _pays_rebuilt(desk, name)
+
+
+def _pays_rebuilt(desk: Desk, name: str) -> None:
+    """A node is made again from its words and copy.json, and signs: no other is left that could stand in."""
+    desk.loses(name)
+    desk.cluster.start(COORDINATOR, *(one for one in NODES if one != name))
+    desk.follow(DISK, "3. Rebuild the node", name, phone=name)
+    desk.follow(DISK, "4. Give it its policy", name, name, "", phone=name)
+    desk.starts()
+    others = [one for one in desk.kind.members if one != name]
+    for spare in others[desk.kind.needed - 1 :]:
+        desk.cluster.stop(spare)
+    desk.pays()
+
+
+def person_for_good(desk: Desk, _: str) -> None:
+    """The only treasurer's device and words: the policies stop asking for that role."""
+    desk.starts(COORDINATOR, *NODES)
+    desk.loses("ann", words=True)
+    [propose] = steps("raise-a-limit", "3. Propose it", 1)
+    for name in desk.kind.members:
+        old = desk.file(f"{name}.yaml").read_text()
+        desk.file("home-new.yaml").write_text(old.replace("{ask: {people: {treasurer: 1}}}", "approve"))
+        desk.types(propose, name, WAITS)
+    desk.place = BOARDS
+    desk.pays()  # the request is judged again when the cooldown is over
+
+
+@dataclass(frozen=True)
+class Loss:
+    """A story, the node that is lost in it or the print that is left, and which kinds of wallets survive it."""
+
+    story: Callable[[Desk, str], None]
+    what: str = ""
+    survives: Callable[[Kind], bool] = lambda kind: True
+
+    def __str__(self) -> str:
+        """How a test names it."""
+        return " ".join((self.story.__name__.replace("_", " "), self.what)).strip()
+
+
+def is_todays(kind: Kind) -> bool:
+    """Whether its roster has two coordinators and two clients, and its policies a rescue and a person."""
+    return kind.archive is None
+
+
+def has_leaves(kind: Kind) -> bool:
+    """Whether it can be spent by recovery leaves."""
+    return "--leaf" in kind.made
+
+
+LOSSES = (
+    *(Loss(disk, name, lambda kind, name=name: name in kind.members) for name in NODES),
+    *(Loss(node_for_good, name, lambda kind: kind.needed < len(kind.members)) for name in NODES),
+    Loss(client),
+    Loss(client_for_good, survives=is_todays),
+    Loss(person, survives=is_todays),
+    Loss(coordinator),
+    Loss(coordinator_for_good, survives=is_todays),
+    Loss(every_coordinator_for_good, survives=is_todays),
+    Loss(state_store, "home"),
+    Loss(disk_beside_store, "home"),
+    Loss(newest_records, "home"),
+    *(Loss(every_disk, printed) for printed in ("early", "late")),
+    *(Loss(every_disk_but_no_words, printed) for printed in ("early", "late")),
+    Loss(all_but_one, survives=has_leaves),
+    Loss(owner, survives=has_leaves),
+    Loss(passphrase, "home"),
+    Loss(sheet, "home"),
+    Loss(every_copy, "home"),
+    Loss(person_for_good, survives=is_todays),
+)

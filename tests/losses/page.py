@@ -1,0 +1,38 @@
+"""The manual as its reader has it: a page, and in it the section that is for today."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from e2e.tour import REPOSITORY
+from pages.typed_commands import typed
+
+HOWTO = REPOSITORY / "docs" / "howto"
+
+
+def section(page: str, title: str) -> str:
+    """The one section whose title begins so."""
+    parts = re.split(r"^## ", (HOWTO / f"{page}.md").read_text(encoding="utf-8"), flags=re.MULTILINE)
+    [text] = [part for part in parts if part.startswith(title)]
+    return text
+
+
+def steps(page: str, title: str, count: int) -> Sequence[str]:
+    """The commands of a section, in their order; there must be as many as the test knows what to do with."""
+    lines = typed(section(page, title))
+    assert len(lines) == count, (page, title, lines)
+    return lines
+
+
+def policy(page: str, title: str) -> str:
+    """The policy that a section has."""
+    [text] = re.findall(r"^```yaml\n(.*?)^```$", section(page, title), re.MULTILINE | re.DOTALL)
+    return str(text)
+
+
+def advice(lost: str) -> str:
+    """The one command that the table of losses has in the row that begins so."""
+    table = (HOWTO.parent / "what-can-be-lost.md").read_text(encoding="utf-8")
+    [command] = re.findall(rf"^\| {re.escape(lost)}.*`assent (.*?)`", table, re.MULTILINE)
+    return str(command)

@@ -1,0 +1,94 @@
+"""What a phone knows from its own records, whatever the first device says."""
+
+import asyncio
+
+import pytest
+from worlds.btcd import MINER
+from worlds.paper_money import a_home
+from worlds.phone_owner import SocketWorld
+from worlds.spends import payment
+
+from cluster.letters.codec import encode
+from cluster.node.owner_words import AddressesUsed, Answer
+from cluster.node.vault import Vault
+from cluster.phone.node import PhoneNode
+from cluster.phone.paying import Paying
+from cluster.phone.recovering import again
+from cluster.phone.vault import locked
+from cluster.phone.world import Journal
+from cluster.process.party import unseal_seed
+from cluster.records.journal import WalletKept, note, read
+from cluster.requests.errands import Draw, Drawn, Taken, read_errand, write_result
+from taproot import Network, address_to_script
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    return a_home(tmp_path_factory.mktemp("home"))
+
+
+def seed_of(home):
+    return unseal_seed(home.place, b"correct horse")
+
+
+def as_phone(home, records=None):
+    """The first node as a phone; its wallet is sealed anew, under the seed."""
+    seat, roster, world = home.world.seats["node0"], home.world.roster, SocketWorld()
+    vault = Vault(locked, home.world.keys["node0"].sealing_key())
+
+    def resealed(record):
+        if not isinstance(kept := read(record), WalletKept):
+            return record
+        sealed = vault.seal(record.wallet_id, home.wallet.recovery_data, bytes(32))
+        return note(WalletKept(kept.at_ms, kept.charter, sealed), record.wallet_id)
+
+    journal = Journal(world, records or [*map(resealed, seat.disk)], {})
+    node = PhoneNode(seed_of(home), roster, encode(roster), journal, world)
+    asyncio.run(node.start())
+    return node, journal, world
+
+
+def test_a_phone_that_is_brought_back_knows_which_addresses_are_used(home):
+    home.world.answer("node0", AddressesUsed(home.wallet.wallet_id, 7, 9))
+    node, _, world = as_phone(home)
+    _, records = again(seed_of(home), asyncio.run(node.papers()), b"id", bytes(32), "", world)
+    assert as_phone(home, records)[0].wallets[0].next_indexes == (7, 9)
+
+
+def rent(home, coin):
+    return payment(home.wallet, script=address_to_script(MINER, Network.REGTEST), label=coin)
+
+
+def drafted(home, psbt):
+    """With a first device that gives this draft, and says that it was never paid."""
+
+    async def carry(question):
+        wish = read_errand(question, home.world.roster)[1].wish
+        result = Drawn(bytes(16), psbt, 0) if isinstance(wish, Draw) else Taken()
+        return write_result(result, question, home.world.keys["client"].identity())
+
+    paying = Paying(*as_phone(home), carry)
+    return paying, asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+
+
+def test_the_first_device_cannot_hide_that_the_same_was_signed_before(home):
+    home.world.stop("node2")
+    home.world.restart("node1")
+    view = home.world.request(home.wallet, rent(home, "first"))
+    assert home.world.run(lambda: view.final is not None)
+    assert not drafted(home, rent(home, "first"))[1]["paid_s"], "one coin pays once"
+    assert drafted(home, rent(home, "second"))[1]["paid_s"]
+
+
+def test_typing_it_again_takes_back_the_owners_no(home, monkeypatch):
+    monkeypatch.setattr("cluster.phone.paying.PATIENCE_MS", 200)
+    world, psbt = home.world, rent(home, "third")
+    world.stop("node1")
+    world.stop("node2")
+    world.run(ms=60_000)
+    request_id = world.request(home.wallet, psbt).subject.request_id
+    assert world.run(lambda: world.node("node0").ticket(request_id) is not None)
+    world.answer("node0", Answer(request_id, False))
+    paying, shown = drafted(home, psbt)
+    assert asyncio.run(paying.pay(shown["spend"], seed_of(home))) == {"id": request_id.hex()}
+    assert paying.running.node.ticket(request_id).state == "open"

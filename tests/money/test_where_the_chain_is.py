@@ -1,0 +1,61 @@
+"""`chain` in config.yaml: every form that the manual names, and one clear line for others."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace, read_chain
+from cluster.settings.reading import load_settings
+from policy.profile.tree import Fields, ProfileError
+
+CORE = "kind: core, url: 'http://127.0.0.1:8332'"
+
+
+def read(tmp_path: Path, text: str) -> object:
+    file = tmp_path / "config.yaml"
+    file.write_text(f"chain: {text}\n")
+    return read_chain(Fields(load_settings(file), ("chain",)).get("chain"))
+
+
+@pytest.mark.parametrize(
+    ("text", "means"),
+    [
+        ("192.168.1.5", (NodePlace("192.168.1.5"),)),
+        ("[a.example:8333, b.example]", (NodePlace("a.example:8333"), NodePlace("b.example"))),
+        ("{kind: electrum, url: 'ssl://e.example:50002'}", (ElectrumPlace("e.example", 50002, True),)),
+        (
+            f"{{kind: electrum, url: 'ssl://[::1]:50002', certificate: '{'AB:' * 31}AB'}}",
+            (ElectrumPlace("::1", 50002, True, b"\xab" * 32),),
+        ),
+        (f"{{{CORE}, cookie_file: /c}}", (CorePlace("http://127.0.0.1:8332", Path("/c")),)),
+        (
+            f"[a:1, {{{CORE}, password_file: /p}}]",
+            (NodePlace("a:1"), CorePlace("http://127.0.0.1:8332", None, Path("/p"))),
+        ),
+    ],
+)
+def test_each_form_is_read(tmp_path: Path, text: str, means: object) -> None:
+    assert read(tmp_path, text) == means
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        ("'a b'", "HOST:PORT"),
+        ("{kind: other, url: 'tcp://a:1'}", "one of electrum, core"),
+        ("{kind: electrum, url: 'http://a.example:1'}", "ssl://HOST:PORT"),
+        ("{kind: electrum, url: 'ssl://a'}", "ssl://HOST:PORT"),
+        ("{kind: electrum, url: 'ssl://a:99999'}", "ssl://HOST:PORT"),
+        ("{kind: electrum, url: 'tcp://a:1', certificate: 'ab'}", "64 hex digits"),
+        ("{kind: electrum, url: 'tcp://a:1', cookie_file: /c}", "is for `kind: core`"),
+        (f"{{{CORE}}}", "cookie_file"),
+        (f"{{{CORE}, cookie_file: c}}", "absolute"),
+        ("{kind: core, url: 'http://u:p@127.0.0.1:8332', cookie_file: /c}", "http://127.0.0.1:8332"),
+        ("{kind: core, url: 'http://node.example:8332', cookie_file: /c}", "for all to read"),
+    ],
+)
+def test_others_are_refused_with_the_reason(tmp_path: Path, text: str, says: str) -> None:
+    with pytest.raises(ProfileError, match=says):
+        read(tmp_path, text)

@@ -1,0 +1,25 @@
+"""The page that users rely on names every kind of record and every exit code."""
+
+import re
+from pathlib import Path
+
+from cluster import errors
+from cluster.records.journal import KINDS
+
+PAGE = Path(__file__).parents[2].joinpath("docs/compatibility.md").read_text()
+
+
+def section(title):
+    return PAGE.split(f"\n## {title}\n")[1].split("\n## ")[0]
+
+
+def test_it_names_every_kind_of_record():
+    table = section("Records").split("|---|---|")[1]
+    assert sorted(re.findall(r"`([a-z-]+)`", table)) == sorted(KINDS)
+
+
+def test_it_names_every_exit_code():
+    raised = {getattr(errors, name).exit_code for name in errors.__all__ if name[0].isupper()}
+    named = {int(code) for code in re.findall(r"^\| (\d+) \|", section("Exit codes"), re.MULTILINE)}
+    assert raised <= named
+    assert named == raised | {0, 130}

@@ -1,0 +1,61 @@
+"""A phone in Chromium; tests that need one are skipped, and say why, where the browser is missing."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from handset.browser import Browser, Phone, missing
+from handset.host import Host
+
+from cluster.errors import ConfigError
+
+SIZES = ((390, 844, False), (360, 640, True))
+"""Wide and light, then small and dark."""
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    """The built page at a web host."""
+    try:
+        found = Host(tmp_path / "page")
+    except ConfigError:
+        pytest.skip("NO TEST OF THE BUILT PAGE: `make phone` was not run")
+    with found:
+        yield found
+
+
+@pytest.fixture(scope="session")
+def browser() -> Iterator[Browser]:
+    """One Chromium for all tests."""
+    if why := missing():
+        pytest.skip(f"NO BROWSER TEST OF THE PHONE: {why}")
+    found = Browser()
+    yield found
+    found.close()
+
+
+@pytest.fixture
+def looked(request: pytest.FixtureRequest) -> Callable[[Phone, str], None]:
+    """Look at a view on both screens: it fits, can be touched and read by everybody, and the console is silent.
+
+    With ASSENT_PICTURES=DIR there is a picture of each.
+    """
+
+    def look(phone: Phone, name: str) -> None:
+        for width, height, dark in SIZES:
+            phone.resize(width, height, dark=dark)
+            assert phone.misfits() == [], f"{name} at {width}"
+            assert phone.unfit() == [], f"{name} at {width}"
+            if os.environ.get("ASSENT_PICTURES"):
+                directory = Path(os.environ["ASSENT_PICTURES"])
+                directory.mkdir(parents=True, exist_ok=True)
+                phone.picture(directory / f"{name}-{width}.png")
+        phone.resize(390, 844)
+        faults, hosts = phone.faults()
+        assert faults == [], name
+        assert len(hosts) == 1, f"{name}: {hosts}"
+
+    return look

@@ -1,0 +1,49 @@
+"""What can be told of the page's build without compiling it."""
+
+from __future__ import annotations
+
+import re
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from cluster.cli.phone.page_files import page_folder, published
+from cluster.errors import ConfigError
+from phone.build.inputs import ROOT
+from phone.build.page import OURS, _listed
+from phone.build.wheel import _built, wheel
+
+
+def used(pattern: str) -> set[str]:
+    files = [file for package in OURS for file in (ROOT / package).rglob("*.py")]
+    return {name for file in files for name in re.findall(pattern, file.read_text(encoding="utf-8"))}
+
+
+def test_the_stand_in_has_all_that_is_asked_of_wally() -> None:
+    text = (ROOT / "phone/standins/wallycore.py").read_text(encoding="utf-8")
+    assert set() < used(r"\bwallycore\.(\w+)") <= set(re.findall(r"^(?:def )?(\w+)", text, re.MULTILINE))
+
+
+def test_the_library_exports_all_that_is_asked_of_it() -> None:
+    exports = (ROOT / "phone/native/exports.txt").read_text(encoding="ascii").split()
+    assert set() < used(r"\blib\.(secp256k1_\w+)") <= set(exports)
+
+
+def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
+    page = tmp_path / "page"
+    page.mkdir()
+    (page / "index.html").write_text("x" * 5_000)
+    (page / "sw.js").write_text('"RELEASE"')
+    release = _listed(page)
+    with zipfile.ZipFile(wheel(page, tmp_path / "dist")) as made:
+        made.extractall(tmp_path / "installed")
+    assert published(page_folder(tmp_path / "installed"), tmp_path / "host") == (release, 4)
+    (page / "index.html").write_text("y")
+    with pytest.raises(ConfigError, match="altered"):
+        wheel(page, tmp_path / "dist")
+
+
+def test_a_wheel_is_built_without_the_page_too(tmp_path: Path) -> None:
+    with zipfile.ZipFile(_built("wheel", ROOT, tmp_path)) as made:
+        assert not [name for name in made.namelist() if name.startswith("cluster/shipped/phone")]

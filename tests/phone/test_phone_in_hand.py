@@ -1,0 +1,266 @@
+"""A phone's life: the built page in a real browser, two real devices, and a chain under Bitcoin Core's rules.
+
+`offline` is off after the joining, so every payment that is mined has the phone's share in it.
+"""
+
+import json
+import os
+import re
+import signal
+import time
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import segno
+from e2e.joined import FRIEND, root_of
+from e2e.tour import free_port
+from handset import webkit
+from handset.holding import Held
+from worlds.provider import Provider
+from worlds.spends import STRANGER, payment
+from worlds.swaps import invoice
+
+from cluster.cli.money.purse import known_wallet
+from cluster.process.control_socket import process_at
+
+pytestmark = [pytest.mark.slow, pytest.mark.patient]
+
+FOREIGN = """void ((get) => { navigator.credentials.get = async (asked) => {
+  window.earlier = await get(asked);
+  const prf = { results: { first: new ArrayBuffer(32) } };
+  return { response: earlier.response, getClientExtensionResults: () => ({ prf }) };
+} })(navigator.credentials.get.bind(navigator.credentials))"""
+REPLAYED = "void (navigator.credentials.get = async () => earlier)"
+CAMERA = """void (navigator.mediaDevices.getUserMedia = async () => {
+  const rows = %s, canvas = Object.assign(document.createElement('canvas'), { width: 640, height: 480 });
+  const pen = canvas.getContext('2d');
+  setInterval(() => {
+    pen.fillStyle = '#eee';
+    pen.fillRect(0, 0, 640, 480);
+    pen.fillStyle = '#222';
+    rows.forEach((row, y) => row.forEach((dark, x) => dark && pen.fillRect(150 + 5 * x, 60 + 5 * y, 5, 5)));
+  }, 300);
+  return canvas.captureStream();
+})"""
+CLEARED = "new Promise((done) => { indexedDB.deleteDatabase('assent').onsuccess = () => done(true); })"
+
+
+def test_a_phones_life_in_chromium(browser, host, tmp_path, looked):
+    with closing(Held(tmp_path, browser, host.url)) as held:
+        life = Life(held, host, lambda name: looked(held.phone, name))
+        life.all_of_it(life.scans_an_invoice)
+        life.starts_with_its_host_off()
+        life.moves_by_its_words()
+
+
+def test_a_phones_life_in_webkit(host, tmp_path):
+    if webkit.missing():
+        pytest.skip(f"NO TEST OF THE PHONE IN WEBKIT: {webkit.missing()}")
+
+    def look(name):
+        assert held.phone.faults() == ([], [host.where])
+        if os.environ.get("ASSENT_PICTURES"):
+            held.phone.picture(Path(os.environ["ASSENT_PICTURES"]) / f"{name}-webkit.png")
+
+    with closing(webkit.WebKit()) as browser, closing(Held(tmp_path, browser, host.url)) as held:
+        browser.fit(host.folder)
+        Life(held, host, look).all_of_it()
+
+
+class Life:
+    def __init__(self, held, host, look):
+        self.held, self.host, self.look = held, host, look
+        held.join()
+        self.line_was_down()  # between the table's door and the coordinator's
+        self.chain = held.gives("regtest", "--port", str(free_port()))
+        self.chain.see("in another terminal")
+
+    @property
+    def phone(self):
+        return self.held.phone
+
+    def all_of_it(self, with_a_camera=lambda: None):
+        self.drills()
+        assert self.held.devices.run("offline", "stop").returncode == 0
+        self.approves_by_its_own_passkey_only()
+        self.pays_what_was_typed()
+        self.refuses_and_freezes()
+        self.lets_one_expire()
+        self.stays_in_one_window()
+        with_a_camera()
+        self.signs_over_a_cut_line()
+        self.comes_back_without_its_storage()
+
+    def line_was_down(self):
+        faults, _ = self.phone.faults()
+        assert [one for one in faults if "WebSocket connection" not in one] == []
+
+    def asked(self, *words):
+        at = self.held.gives(*words)
+        thousands = at.see(r"pay (\d+)_000sat")[1]
+        words = at.see(r"match words: ([a-z ]+)\n")[1]
+        self.phone.press(f"{thousands}\u202f000")
+        self.phone.reads(words)
+        return at
+
+    def asked_to_sign(self, label, *more):
+        wallet = known_wallet(root_of(self.held.devices, "home").beside("client"), "").wallet
+        file = self.held.root / f"{label}.psbt"
+        file.write_bytes(payment(wallet, script=STRANGER, label=label))
+        return self.asked("sign", str(file), "--tx", *more)
+
+    def mined(self, at):
+        self.phone.sees("It is signed")
+        self.chain.see(r"block \d+: " + at.see(r"sent: (\w+)\n")[1])
+        self.phone.press("Done")
+
+    def pays(self, amount):
+        at = self.asked("pay", FRIEND, amount)
+        self.phone.press("Approve")
+        self.mined(at)
+
+    def drills(self):
+        self.phone.press("Freeze and recover")
+        self.phone.press("Take part in a drill")
+        self.phone.reads("Ready for")
+        self.look("drill")
+        at = self.held.gives("drill")
+        assert at.end() == 0, at.screen
+        self.phone.run("history.back()")
+
+    def approves_by_its_own_passkey_only(self):
+        at = self.asked("pay", FRIEND, "21_000sat")
+        self.phone.reads("home agrees")
+        self.look("asked")
+        for script, said in ((FOREIGN, "does not open this phone's key"), (REPLAYED, "an earlier question")):
+            self.phone.run(script)
+            self.phone.press("Approve")
+            self.phone.reads(said)
+        self.phone.run("delete navigator.credentials.get")
+        self.phone.press("Approve")
+        self.mined(at)
+
+    def pays_what_was_typed(self):
+        self.phone.sees("Nothing waits for you")
+        self.phone.press("Pay")
+        self.phone.type("To", FRIEND[:-1])
+        self.phone.press("Show the payment")
+        self.phone.reads("This address cannot be paid")
+        self.phone.type("To", f"bitcoin:{FRIEND}?amount=0.00032")
+        self.look("pay")
+        self.phone.press("Show the payment")
+        self.phone.sees("Pay this?")
+        assert f"32000sat0.00032BTCto{FRIEND}" in "".join(self.phone.text.split())
+        self.look("pay-review")
+        self.phone.press("Pay with face")
+        self.phone.sees("It is signed")
+        txid = self.chain.see(r"block \d+: (\w+)\n")[1]
+        self.phone.press("Done")
+        self.phone.press("History")
+        self.phone.reads(f"in a block, {txid[:4]} {txid[4:8]}")
+        ready = json.loads(self.held.devices.run("home", "balance", "--json").stdout)["ready_sats"]
+        assert f"{ready}sat" in "".join(self.phone.text.split())
+        self.look("money")
+        self.phone.run("document.querySelector('#back').click()")
+        self.phone.sees("Nothing waits for you")
+        self.look("home-with-money")
+
+    def refuses_and_freezes(self):
+        for answer, heading in (("Refuse", "It was refused"), ("Something is wrong", "Refused, and frozen")):
+            at = self.asked_to_sign(answer)
+            self.phone.press(answer)
+            self.phone.sees(heading)
+            at.see("phone: refuses")
+            at.kill()
+            self.phone.press("Done")
+        self.phone.press("Freeze and recover")
+        self.phone.press("Thaw with face")
+        self.phone.reads("Not frozen")
+        self.phone.run("history.back()")
+
+    def lets_one_expire(self):
+        at = self.asked_to_sign("late", "--expires", "30s")
+        self.phone.sees("It has ended")
+        assert at.end() != 0
+
+    def stays_in_one_window(self):
+        other = self.phone.another_window(self.host.url)
+        other.sees("Assent is open in another window")
+        other.go("about:blank")
+        self.phone.go(self.host.url)
+        self.held.opens()
+
+    def signs_over_a_cut_line(self):
+        """The yes and the nonces go into a line that nobody reads any more."""
+        at = self.asked("pay", FRIEND, "23_000sat")
+        coordinator = process_at(root_of(self.held.devices, "home").beside("coordinator").control_socket)
+        os.kill(coordinator, signal.SIGSTOP)
+        try:
+            self.phone.press("Approve")
+            self.phone.sees("You approved it")
+        finally:
+            os.kill(coordinator, signal.SIGKILL)
+        self.phone.reads("no connection")
+        self.held.devices.run("home", "stop")
+        self.held.gives("run").see("this device runs")
+        self.mined(at)
+        self.line_was_down()
+
+    def link(self):
+        return re.search(r"http\S+", self.held.devices.run("home", "phone", "link", "phone").stdout)[0]
+
+    def goes_on(self, amount):
+        """With `offline` off, nobody but its owner can vouch for a phone that was brought back."""
+        self.phone.reads("its records are the newest")
+        self.look("brought-back")
+        self.phone.press("Go on with face")
+        self.pays(amount)
+
+    def comes_back_without_its_storage(self):
+        self.phone.press("Lock now")
+        self.phone.sees("is locked")
+        self.phone.run(CLEARED)
+        self.phone.go(self.link())
+        self.phone.sees("Bring “phone” back")
+        self.look("bring-back")
+        self.phone.press("Bring it back")
+        self.goes_on("24_000sat")
+
+    def scans_an_invoice(self):
+        """The camera sees a code; the first device asks the provider that it knows."""
+        run = self.held.devices.run
+        height = json.loads(run("home", "balance", "--json").stdout)["height"]
+        earlier, text = (invoice(int(time.time()), label=label) for label in ("earlier", "tea for two"))
+        with Provider(lambda: height) as provider:
+            assert run("home", "swap", "offer", earlier, "--provider", provider.url).returncode == 0
+            self.phone.sees("Nothing waits for you")
+            self.phone.press("Pay")
+            self.phone.run(
+                CAMERA % json.dumps([list(row) for row in segno.make(f"lightning:{text}".upper()).matrix])
+            )
+            self.phone.press("Scan a QR code")
+            self.phone.press("Show the payment")
+            self.phone.reads("tea for two")
+        self.look("pay-invoice")
+        self.phone.press("That is the right time")  # it has started anew, and `offline` is off
+        self.phone.press("Pay with face")
+        self.phone.sees("It is signed")
+        self.chain.see(r"block \d+: \w+\n")
+        self.phone.press("Done")
+
+    def starts_with_its_host_off(self):
+        self.host.is_off = True
+        self.phone.go(self.host.url)
+        self.held.opens()
+        self.pays("25_000sat")
+        self.host.is_off = False
+
+    def moves_by_its_words(self):
+        self.phone.close()
+        self.held.phone = self.held.browser.phone(self.link())
+        self.phone.press("Use the 24 words")
+        self.phone.type("The 24 words", " ".join(self.held.words))
+        self.look("bring-back-by-words")
+        self.phone.press("Bring it back")
+        self.goes_on("26_000sat")

@@ -1,0 +1,35 @@
+"""The code on a phone stays what it was: the service worker, in Chromium."""
+
+import gzip
+from contextlib import closing
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+OFFERED = """import('./release.mjs').then(({ installed }) => new Promise((done) => {
+  installed((newer) => { if (newer) done((window.newer = newer).hash); });
+  navigator.serviceWorker.ready.then((registration) => registration.update());
+  setTimeout(() => done('none'), 90000);
+}))"""
+
+
+def test_a_release_with_one_altered_byte_does_not_start(browser, host):
+    data = bytearray((host.folder / "libassent.wasm").read_bytes())
+    data[-1] ^= 1
+    (host.folder / "libassent.wasm.gz").write_bytes(gzip.compress(data))
+    with closing(browser.phone(host.url)) as phone:
+        phone.reads("is not what its release says")
+        assert phone.run("indexedDB.databases()") == []
+
+
+def test_a_new_release_waits_for_a_yes_also_when_the_app_was_closed(browser, host):
+    with closing(browser.phone(host.url)) as phone:
+        phone.sees("Make this phone a signer")
+        release = host.another_release("views/join.mjs", "Make this phone a signer", "Another release")
+        assert phone.run(OFFERED) == release
+        phone.go(host.url)
+        phone.sees("Make this phone a signer")
+        assert phone.run(OFFERED) == release
+        phone.run("void newer.take()")
+        phone.sees("Another release")

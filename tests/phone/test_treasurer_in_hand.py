@@ -1,0 +1,66 @@
+"""A treasurer's phone holds no share: the built page joins a company, and its yes and no count."""
+
+import re
+from contextlib import closing
+
+import pytest
+from e2e.joined import ASKED, OWN, Devices, root_of
+from e2e.tour import free_port
+from worlds.spends import STRANGER, payment
+
+from cluster.cli.money.purse import known_wallet
+
+pytestmark = [pytest.mark.slow, pytest.mark.patient]
+
+
+def joined(devices, phone):
+    phone.sees("home invites this phone")
+    phone.type("What this device is called", "anna")
+    phone.tick("I am a treasurer")
+    phone.press("Begin with face")
+    phone.press("Go on without paper")
+    devices.join("office")
+    devices.join("ben")
+    phone.sees("Agree to")
+    words = {name: at.see(OWN)[1] for name, at in devices.typed.items()}
+    words["anna"] = phone.run("document.querySelector('.words.own').innerText")
+    for at in [*devices.typed.values()] * 2:
+        at.type(words[at.see(ASKED)[1]])
+    for asked in re.finditer(r"The two words that only (\S+) shows", phone.text):
+        phone.type(asked[0], words[asked[1]])
+    phone.press("Agree with face")
+    devices.addresses()
+    phone.reads("This phone holds no share")
+
+
+def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
+    with closing(Devices(tmp_path, names=("home", "office"), treasurers=("anna", "ben"))) as devices:
+        home = devices.start(
+            "--set-up", "company", "--phone", "--page", host.url, "--door", f"localhost:{free_port()}"
+        )
+        with closing(browser.phone(home.see(r"\n    (http://\S+)\n")[1])) as phone:
+            joined(devices, phone)
+            phone.faults()  # the door was shut for a moment after the table
+            looked(phone, "treasurer-home")
+            wallet = known_wallet(root_of(devices, "home").beside("client"), "").wallet
+
+            def asked(label):
+                (tmp_path / label).write_bytes(payment(wallet, script=STRANGER, label=label))
+                at = devices.begin("home", "sign", str(tmp_path / label), "--tx")
+                at.answer("Passphrase: ", "the passphrase of home")
+                request, words = at.see(r"request (\w+)\n  match words: ([a-z ]+)\n").groups()
+                phone.press("home asks to pay")
+                phone.reads(words)
+                return at, request
+
+            at, request = asked("first")
+            looked(phone, "treasurer-asked")
+            phone.press("Approve")
+            phone.sees("You said yes")
+            devices.begin("ben", "approve", request, "--yes").answer("Passphrase: ", "the passphrase of ben")
+            assert at.end() == 0, at.screen
+            phone.sees("It is signed")
+            phone.press("Done")
+            at, _ = asked("second")
+            phone.press("Refuse")
+            at.see("refused by .*policy-person-no")

@@ -1,0 +1,408 @@
+"""What people see on the phone: every state of a request, and each page behind the first.
+
+The worker is a stand-in here, whose answers come from a real node in a small world.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import threading
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+from pathlib import Path
+from queue import SimpleQueue
+from random import Random
+
+import pytest
+from btclib.script import ScriptPubKey
+from btclib.tx import Tx
+from handset.browser import Browser, Phone
+from handset.standin import MEMBER, Home, Server, Worker
+from worlds.spends import STRANGER, payment
+
+from cluster.devices.client_views import SigningView
+from cluster.node.owner_words import Answer
+from cluster.requests.subject import request_number
+from cluster.wallets.wallet import Wallet
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+pytestmark = pytest.mark.slow
+
+Look = Callable[[Phone, str], None]
+
+SOLO = (Path(__file__).parents[2] / "configs" / "solo.yaml").read_text()
+NUMBER = SOLO.replace("then: ask\n", "then: {ask: {match: true}}\n")
+WAITS = SOLO.replace("then: ask\n", "then: {ask: owner, wait: {delay: 20min, expires: 50min}}\n")
+
+ASKS = SOLO[: SOLO.index("tiers:")] + "tiers: [{name: any, when: {pays_only: anyone}, then: ask}]\n"
+
+PUSHES = """
+Object.defineProperty(Notification, 'permission', { get: () => localStorage.may ?? 'default' });
+Notification.requestPermission = async () => { localStorage.may = 'granted'; };
+PushManager.prototype.subscribe = async (wish) => wish;
+"""
+"""In the place of the browser maker's push service."""
+
+MAKE_PASSKEY = "import('./passkey.mjs').then(({ make }) => make('phone')).then(({ passkey }) => [...passkey])"
+
+
+class Desk:
+    """A wallet of three devices, one of which is the phone in the browser."""
+
+    def __init__(self, browser: Browser, policy: str = SOLO, **how: object) -> None:
+        self.world = Home(policy)
+        self.wallet: Wallet = self.world.make_wallet(name="savings")
+        self.worker = Worker(self.world)
+        self.server = Server(self.worker)
+        self.phone = browser.phone(self.server.url, **how)
+        self.phone.sees("Nothing waits for you")
+        self.worker.passkey = self.phone.run(MAKE_PASSKEY)
+        self.phone.reload()
+        self.phone.sees("Nothing waits for you")
+
+    def asks(
+        self, label: str = "rent", amount_sats: int = 600_000, psbt: bytes = b"", **how: object
+    ) -> SigningView:
+        """Home's client asks to pay, and the phone hears of it."""
+        views: list[SigningView] = []
+
+        def ask() -> None:
+            made = psbt or payment(
+                self.wallet, script=STRANGER, label=label, amount_sats=amount_sats, coins=8
+            )
+            views.append(self.world.request(self.wallet, made, f"{label} for January", **how))
+            self.world.run(ms=1_500)
+
+        self.worker.goes_on(ask)
+        self.phone.sees("This waits for you")
+        self.phone.press("home asks to pay")
+        self.phone.sees("home asks to pay")
+        return views[0]
+
+    def say(self, name: str, view: SigningView, *, yes: bool = True) -> None:
+        """The owner of another device answers there."""
+
+        def answer() -> None:
+            self.world.answer(name, Answer(view.subject.request_id, yes))
+            self.world.run(ms=2_000)
+
+        self.worker.goes_on(answer)
+
+
+@pytest.fixture
+def desk(browser: Browser) -> Iterator[Callable[..., Desk]]:
+    made: list[Desk] = []
+
+    def make(policy: str = SOLO, **how: object) -> Desk:
+        made.append(Desk(browser, policy, **how))
+        return made[-1]
+
+    yield make
+    for one in made:
+        one.phone.close()
+        one.server.shutdown()
+
+
+def test_a_payment_is_approved_with_a_face_and_with_no_other(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    looked(at.phone, "home")
+    view = at.asks()
+    looked(at.phone, "payment")
+    shown = "".join(at.phone.text.split())
+    assert "600000sat" in shown
+    assert view.subject.spend.outputs_to_others[0].address in shown
+    assert view.subject.request_id.hex()[:16] in shown, "as `assent pay` shows it"
+    at.phone.face(knows=False)
+    at.phone.press("Approve")
+    at.phone.reads("was not recognised")
+    assert not any(said["act"] == "ask" and said["request"]["do"] == "answer" for said in at.worker.said)
+    at.phone.face(knows=True)
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+    looked(at.phone, "approved")
+    at.say("home", view)
+    at.phone.sees("It is signed")
+    looked(at.phone, "signed")
+    assert view.final is not None
+    at.phone.press("Done")
+    at.phone.press("Signed with this device")
+    at.phone.sees("Signed with this device")
+    looked(at.phone, "history")
+
+
+def test_a_payment_is_refused_for_good(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    view = at.asks()
+    at.phone.press("Refuse")
+    at.phone.sees("It was refused")
+    looked(at.phone, "refused")
+    at.say("home", view)
+    assert view.final is None
+
+
+def test_something_is_wrong_refuses_and_freezes_at_once(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    at.asks()
+    at.phone.press("Something is wrong")
+    at.phone.sees("Refused, and frozen")
+    looked(at.phone, "frozen-here")
+    at.phone.press("Freeze on all devices")
+    at.phone.reads("frozen for")
+    looked(at.phone, "frozen-everywhere")
+    at.phone.press("Done")
+    at.phone.press("Freeze and recover")
+    at.phone.press("Thaw with face")
+    at.phone.reads("Not frozen")
+    looked(at.phone, "thawed")
+
+
+def test_a_request_that_others_signed_or_that_expired_says_so(
+    desk: Callable[..., Desk], looked: Look
+) -> None:
+    at = desk()
+    view = at.asks()
+    at.say("home", view)
+    at.say("offline", view)
+    at.phone.sees("It is signed by others")
+    at.phone.press("Done")
+    at.asks("books", life_ms=60_000)
+    at.worker.goes_on(lambda: at.world.run(ms=120_000))
+    at.phone.sees("It has ended")
+    looked(at.phone, "expired")
+
+
+def test_the_number_of_the_asking_device_is_taken_over(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk(NUMBER)
+    view = at.asks()
+    looked(at.phone, "number")
+    at.phone.press("Approve")
+    at.phone.reads("Type the six digits")
+    at.phone.type("The number that home shows", "000 001")
+    at.phone.press("Approve")
+    at.phone.reads("is this the right request?")
+    at.phone.type("The number that home shows", request_number(view.subject.request_id))
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+
+
+def test_a_payment_that_must_wait_says_how_long(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk(WAITS)
+    at.asks()
+    at.phone.press("Approve")
+    at.phone.sees("It has to wait")
+    looked(at.phone, "waits")
+
+
+def test_a_phone_opens_with_a_face_and_locks_again(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    at.worker.acts["live"] = lambda secret=0: {"needs_secret": not secret}
+    at.phone.press("Lock now")
+    at.phone.sees("phone is locked")
+    looked(at.phone, "locked")
+    at.phone.press("Open with face or finger")
+    at.phone.sees("Nothing waits for you")
+    at.phone.reload()
+    at.phone.sees("phone is locked")
+
+
+def test_each_page_behind_the_first(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    for name, heading in (
+        ("Receive", "Receive into"),
+        ("Limits and grants", "Limits and grants"),
+        ("What this device agrees to", "What this device agrees to"),
+        ("Devices", "Devices"),
+        ("Freeze and recover", "Freeze and recover"),
+    ):
+        at.phone.press(name)
+        at.phone.sees(heading)
+        looked(at.phone, name.lower().replace(" ", "-"))
+        at.phone.press("Back")
+        at.phone.sees("Nothing waits for you")
+    at.phone.press("What this device agrees to")
+    at.phone.press("Change it")
+    at.phone.type("The policy", SOLO.replace("200_000sat", "100_000sat"))
+    at.phone.press("Show what changes")
+    at.phone.reads("only tighter")
+    looked(at.phone, "change-policy")
+    at.phone.press("Put it in force")
+    at.phone.reads("100 000")
+
+
+def test_what_the_page_shows_is_what_is_signed(desk: Callable[..., Desk]) -> None:
+    """Random spends: the screen is read, the owner agrees, and another library reads the signed transaction."""
+    at, random = desk(ASKS), Random(17)
+    for number in range(int(os.environ.get("ASSENT_SHOWN", "8"))):
+        forms = [b"\x00\x14" + random.randbytes(20), b"\x00\x20" + random.randbytes(32), STRANGER]
+        forms += [
+            b"\xa9\x14" + random.randbytes(20) + b"\x87",
+            b"\x76\xa9\x14" + random.randbytes(20) + b"\x88\xac",
+        ]
+        paid = [
+            Payment(script, int(10 ** random.uniform(4, 11)))
+            for script in random.sample(forms, random.randint(1, 4))
+        ]
+        fee, change = random.randint(400, 4_000), random.choice([0, random.randint(1_000, 10**10)])
+        held = sum(one.amount_sats for one in paid) + fee + change
+        coin = Coin(OutPoint(random.randbytes(32), 0), held, WalletPath(0, number))
+        psbt = build_psbt(
+            at.wallet.public,
+            coins=[coin],
+            payments=paid,
+            fee_sats=fee,
+            change=WalletPath(1, number) if change else None,
+        )
+        view = at.asks("<img src=x> \u202e", psbt=psbt)
+        shown = "".join(at.phone.text.split())
+        at.phone.press("Approve")
+        at.phone.sees("You approved it")
+        at.say("home", view)
+        outputs = Tx.parse(view.final.tx).vout
+        own = at.wallet.public.script(WalletPath(1, number))
+        others = [
+            (one.value, ScriptPubKey(one.script_pub_key.script, "regtest").address)
+            for one in outputs
+            if one.script_pub_key.script != own
+        ]
+        sent, total = sum(sats for sats, _ in others), sum(one.value for one in outputs)
+        payees = (
+            others[0][1]
+            if len(others) == 1
+            else f"{len(others)}payees" + "".join(f"{sats}sat{to}" for sats, to in others)
+        )
+        found = re.search(rf"\D{sent}sat([\d.]+)BTCto{payees}Fee{held - total}sat", shown)
+        assert found, shown
+        assert Decimal(found[1]) * 10**8 == sent
+        assert re.findall(r"Comesback(\d+)sat", shown) == ([str(total - sent)] if total > sent else [])
+        assert "<imgsrc=x>" in shown
+        at.phone.sees("It is signed")
+        at.phone.press("Done")
+
+
+def test_a_phone_subscribes_anew_at_each_start(desk: Callable[..., Desk]) -> None:
+    at, said = desk(script=PUSHES), SimpleQueue()
+    at.worker.acts["subscribe"] = lambda subscription: (
+        subscription and said.put(subscription),
+        {"key": "K"},
+    )[1]
+    for act in (lambda: at.phone.press("Tell me when something waits"), at.phone.reload):
+        act()
+        assert json.loads(said.get(timeout=60)) == {"userVisibleOnly": True, "applicationServerKey": "K"}
+
+
+def test_the_keyboard_alone_answers_and_news_takes_nothing_away(desk: Callable[..., Desk]) -> None:
+    at = desk(NUMBER)
+    view = at.asks()
+    at.phone.keys("Tab", *request_number(view.subject.request_id))
+    at.phone.run("void (window.before = document.querySelector('h1'))")
+    at.worker.goes_on(lambda: None)
+    at.phone.run("new Promise((done) => setInterval(() => before.isConnected || done(), 50))")
+    at.phone.keys("Tab", "Enter")
+    at.phone.sees("You approved it")
+
+
+def test_a_tab_of_safari_must_not_hold_a_share(browser: Browser, looked: Look) -> None:
+    server = Server(Worker())
+    phone = browser.phone(
+        f"{server.url}#j=home.example:7712/abcd-efgh",
+        script="Object.defineProperty(navigator, 'standalone', { value: false })",
+    )
+    phone.sees("Put Assent on your home screen first")
+    looked(phone, "safari-tab")
+    phone.press("Copy the invitation")
+    phone.reads("Copied")
+    assert str(phone.run("navigator.clipboard.readText()")).endswith("#j=home.example:7712/abcd-efgh")
+    assert server.worker.said == [], "nothing was begun"
+    phone.close()
+
+
+def test_only_one_window_holds_the_share(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    other = at.phone.another_window(at.server.url)
+    other.sees("Assent is open in another window")
+    looked(other, "second-window")
+    other.press("Use it here")
+    other.sees("Nothing waits for you")
+    at.phone.sees("Assent goes on in another window")
+
+
+def test_joining_from_the_invitation_to_the_first_address(browser: Browser, looked: Look) -> None:
+    world = Home(SOLO)
+    world.make_wallet(name="savings")
+    stage = {**MEMBER, "stage": "new", "name": "", "wallet": ""}
+    words = [f"word{number}" for number in range(1, 25)]
+    names = ["home", "phone", "offline"]
+    lines = ["Pays up to 200_000sat to anyone by itself.", "Asks the owner before it pays more."]
+    plan = {
+        "wallet": "savings",
+        "threshold": 2,
+        "names": names,
+        "network": "regtest",
+        "common": ["opera", "lunar", "gift"],
+        "own": ["velvet", "cabin"],
+        "asked": ["offline"],
+        "policies": [{"name": one, "lines": lines, "foreign": one == "offline"} for one in names],
+    }
+
+    def create(**said: object) -> object:
+        assert said["secret"] == 32
+        stage.update(stage="joining", name=said["name"], passkey=said["passkey"])
+        return {"words": words}
+
+    def agree(*, typed: dict[str, str], **_: object) -> object:
+        if typed != {"offline": "tiny wheel"}:
+            return {"wrong": "offline"}
+        worker.events.put({"event": "progress", "what": "waiting for offline"})
+        stage.update(stage="member", wallet="savings")
+        return {"wallet": "savings", "address": "", "backup": "{}"}
+
+    def sit(**_: object) -> object:
+        worker.events.put({"event": "table", "names": names[:2], "wanted": 3})
+        seated.wait(120)
+        return plan
+
+    seated = threading.Event()
+    look = {"network": "regtest", "names": ["home"], "wanted": 3, "host": "home"}
+    worker = Worker(
+        world,
+        {"state": lambda: stage, "look": lambda **_: look, "create": create, "sit": sit, "agree": agree},
+    )
+    server = Server(worker)
+    phone = browser.phone(server.url)
+    phone.sees("Make this phone a signer")
+    looked(phone, "join-uninvited")
+    phone.type("The invitation", "https://phone.example/#j=home.example:7712/abcd-efgh")
+    phone.press("Go on")
+    phone.sees("home invites this phone")
+    looked(phone, "join-invited")
+    phone.press("Begin with face or finger")
+    phone.sees("24 words")
+    looked(phone, "join-words")
+    phone.press("I have written them down")
+    phone.type("Word 7", "word7")
+    phone.type("Word 19", "word18")
+    phone.press("Go on")
+    phone.reads("Word 19 is another one")
+    phone.type("Word 19", "word19")
+    phone.press("Go on")
+    phone.sees("Waiting for the others")
+    phone.reads("not here yet")
+    looked(phone, "join-table")
+    seated.set()
+    phone.sees("Agree to “savings”?")
+    looked(phone, "join-plan")
+    phone.type("The two words that only offline shows", "tiny wheels")
+    phone.press("Agree")
+    phone.reads("Read the marked policy")
+    phone.tick("what we agreed on")
+    phone.press("Agree")
+    phone.reads("Look at its own screen once more")
+    phone.tick("what we agreed on")
+    phone.type("The two words that only offline shows", "Tiny wheel")
+    phone.press("Agree")
+    phone.sees("“savings” is ready")
+    looked(phone, "join-ready")
+    assert "abcd" not in str(phone.run("location.href")), "the invitation does not stay in the address bar"
+    phone.close()

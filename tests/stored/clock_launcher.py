@@ -1,0 +1,36 @@
+"""Runs `assent` as ever, but at another hour: its wall clock is shifted, its monotonic clock is not.
+
+Nothing in the program knows of this: a test starts this file in the program's place.
+
+    python clock_launcher.py NANOSECONDS ARGUMENT...
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+
+
+def shift(by_ns: int) -> None:
+    """Put every way in which the program reads the wall clock ahead by so much, or back."""
+    time_ns, strftime = time.time_ns, time.strftime
+    shifted = {
+        "time_ns": lambda: time_ns() + by_ns,
+        "time": lambda: time.time_ns() / 1e9,
+        "strftime": lambda form, at=None: strftime(form, at or time.localtime(time.time())),
+    }
+    for name, function in shifted.items():
+        setattr(time, name, function)
+
+
+def main() -> None:
+    """See the top."""
+    by_ns, *arguments = sys.argv[1:]
+    shift(int(by_ns))
+    from cluster.cli.commands import run
+
+    sys.exit(run(arguments))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,24 @@
+"""What a program answers today against what it answered when that was stored."""
+
+from __future__ import annotations
+
+PASSING = {
+    *("wait_ms", "more_in_ms", "all_in_ms", "announced_until_ms", "heard_s", "clock_off_ms"),
+    *("records", "record_head"),
+    *("lines", "missing"),
+}
+"""Times that pass, chains that grow with each start, and sentences, which say how much time is left."""
+
+
+def differences(stored: object, today: object, place: str = "it") -> list[str]:
+    """Where something that was stored is gone or is not equal today; what today's answer adds is fine."""
+    if isinstance(stored, dict) and isinstance(today, dict):
+        kept = [name for name in stored if name not in PASSING]
+        gone = [f"{place}.{name} is gone" for name in kept if name not in today]
+        inner = [(stored[name], today[name], f"{place}.{name}") for name in kept if name in today]
+    elif isinstance(stored, list) and isinstance(today, list) and len(stored) == len(today):
+        gone = []
+        inner = [(old, new, f"{place}[{i}]") for i, (old, new) in enumerate(zip(stored, today, strict=True))]
+    else:
+        return [] if stored == today else [f"{place} was {stored!r} and is {today!r}"]
+    return gone + [found for one in inner for found in differences(*one)]

@@ -1,0 +1,44 @@
+"""One test at a time uses a port that is written in an archive, also where several processes run tests."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import socket
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+FREE_S = 30.0
+"""How long another program may take to leave the port."""
+
+
+@contextmanager
+def alone_at(endpoint: str) -> Iterator[None]:
+    """Wait for other tests that use this port, and fail if another program keeps it."""
+    port = int(endpoint.rpartition(":")[2])
+    with (Path(tempfile.gettempdir()) / f"assent-port-{port}-{os.getuid()}").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        ends = time.monotonic() + FREE_S
+        while not is_free(port):
+            if time.monotonic() > ends:
+                pytest.fail(
+                    f"{endpoint} is taken, and this archive's coordinator must listen there", pytrace=False
+                )
+            time.sleep(0.2)
+        yield
+
+
+def is_free(port: int) -> bool:
+    """Whether a program could listen at this port of the loopback address now."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        return True

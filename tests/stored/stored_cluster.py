@@ -1,0 +1,98 @@
+"""A copy of the data directories of an earlier release, opened by today's program at the hour when they were left."""
+
+from __future__ import annotations
+
+import json
+import sys
+import tarfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from stored.port_lock import alone_at
+from worlds.bitcoin_rules import core_accepts, prevouts
+
+from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
+from cluster.devices.asked import Asked, asked_before
+from cluster.devices.wallet_book import WalletBook
+from cluster.records.chain import Record
+from cluster.records.journal import read
+from cluster.storage.datadir import DataDir
+from cluster.storage.reading import read_chain
+from curve import tagged_hash
+
+LAUNCHER = Path(__file__).with_name("clock_launcher.py")
+
+
+@dataclass(slots=True)
+class StoredCluster(LocalCluster):
+    """A local cluster that was made by an earlier release; `facts` says what was in it."""
+
+    facts: dict[str, Any] = field(default_factory=dict)
+    book: WalletBook = field(default_factory=WalletBook)
+    asked: tuple[Asked, ...] = ()
+    shift_ns: int = 0
+
+    def program(self, name: str) -> list[str]:
+        """Every process and every command runs at the archive's hour."""
+        del name
+        return [sys.executable, str(LAUNCHER), str(self.shift_ns)]
+
+    def told(self, name: str, *words: str, passphrase: bool = False) -> dict[str, Any]:
+        """What a command of one party answers; the error that it reported if it failed."""
+        return dict(self.run(name, *words, passphrase=passphrase).need())
+
+    def sign(self, psbt: bytes, wallet: str, note: str) -> dict[str, Any]:
+        """Ask the nodes to sign, with every input accepted by Bitcoin Core's script interpreter in the end."""
+        file = self.root / f"{tagged_hash('test/psbt', psbt).hex()}.psbt"
+        file.write_bytes(psbt)
+        words = ("--wallet", wallet, "--note", note, "--tx", "--timeout", "30s")
+        signed = self.told(CLIENT, "sign", str(file), *words, passphrase=True)
+        public = self.book.wallets[wallet].wallet.public
+        assert core_accepts(bytes.fromhex(signed["transaction"]), prevouts(psbt, public))
+        return signed
+
+
+@contextmanager
+def opened(archive: Path, root: Path) -> Iterator[StoredCluster]:
+    """Unpack an archive below `root`, and start its coordinator and its nodes."""
+    cluster = unpacked(archive, root)
+    with alone_at(cluster.facts["endpoint"]), cluster:
+        cluster.start(COORDINATOR, *cluster.nodes)
+        yield cluster
+
+
+def unpacked(archive: Path, root: Path) -> StoredCluster:
+    """An archive's cluster below `root`, at rest, and at the hour when it was left."""
+    with tarfile.open(archive) as tar:
+        tar.extractall(root, filter=_private)
+    [file] = root.glob("*/facts.json")
+    facts = json.loads(file.read_text())
+    parties = {path.stem for path in file.parent.glob("*.passphrase")}
+    people = parties - {*facts["status"], COORDINATOR, CLIENT}
+    of_client = records_of(file.parent, CLIENT)
+    book = WalletBook.of(of_client)
+    cluster = StoredCluster(
+        file.parent,
+        profiles=dict.fromkeys(facts["status"], ""),
+        people=dict.fromkeys(people, ()),
+        facts=facts,
+        book=book,
+        asked=tuple(asked_before(of_client, book.by_id, b"").values()),
+    )
+    left_at_ms = max(read(record).at_ms for party in parties for record in records_of(file.parent, party))
+    cluster.shift_ns = left_at_ms * 1_000_000 - time.time_ns()
+    return cluster
+
+
+def records_of(root: Path, party: str) -> list[Record]:
+    """Everything that a party wrote down."""
+    return [row.record for row in read_chain(DataDir(root / party, NETWORK).database).rows]
+
+
+def _private(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
+    """Python's filter for foreign archives forgets that a folder was private, and the program insists on it."""
+    return tarfile.data_filter(member, path).replace(mode=member.mode & 0o700)

@@ -1,0 +1,26 @@
+"""A backup that an earlier release wrote is read today, as a file and printed."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from pathlib import Path
+
+import pytest
+from stored.archives import releases
+
+from cluster.wallets.backup import qr_parts, read_backup
+
+
+@pytest.mark.parametrize("archive", releases(".tar.gz"))
+def test_every_stored_backup_is_read(archive: Path) -> None:
+    with tarfile.open(archive) as tar:
+        files = {Path(one.name).name: tar.extractfile(one) for one in tar if one.name.endswith(".json")}
+        texts = {name: file.read() for name, file in files.items() if file is not None}
+    known = json.loads(texts["facts.json"])["wallets"]
+    backups = [text for text in texts.values() if json.loads(text).get("format") == "assent-backup"]
+    assert backups
+    for text in backups:
+        backup, wallet = read_backup(text)
+        assert wallet.public.descriptor() == known[wallet.charter.name]["descriptor"]
+        assert read_backup("\n".join(qr_parts(backup)).encode())[0] == backup

@@ -1,0 +1,83 @@
+"""What an earlier release wrote opens today: a whole cluster goes on where it was left, and at that hour."""
+
+from __future__ import annotations
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from stored.archives import releases
+from stored.differences import differences
+from stored.stored_cluster import StoredCluster, opened
+from worlds.spends import payment
+
+from cluster.demo.local_cluster import CLIENT
+from cluster.devices.asked import Asked
+
+pytestmark = pytest.mark.slow
+
+SETTLED_S = 30.0
+"""How long nodes may take to vouch for each other after a start."""
+
+
+@pytest.mark.parametrize("archive", releases(".tar.gz"))
+def test_what_was_stored_opens(archive, tmp_path):
+    with opened(archive, tmp_path) as cluster:
+        with ThreadPoolExecutor(2) as pool:
+            checks = [pool.submit(check, cluster) for check in (nodes_know_the_same, client_knows_the_same)]
+        for check in checks:
+            check.result()
+        the_old_request_is_signed(cluster)
+        new_requests_are_signed(cluster)
+
+
+def nodes_know_the_same(cluster: StoredCluster) -> None:
+    """Wallets, policies, waiting changes, freezes, requests, budgets and grants."""
+    for node in cluster.nodes:
+        ends = time.monotonic() + SETTLED_S
+        while changed := differences(cluster.facts["status"][node], cluster.told(node, "status")):
+            assert time.monotonic() < ends, (node, changed)
+        budgets = cluster.told(node, "policy", "show", "--budgets")
+        assert differences(cluster.facts["budgets"][node], budgets) == []
+    granted = cluster.facts["grant"]["facts"]
+    grants = [one for node in cluster.nodes for one in cluster.told(node, "grant", "list")["grants"]]
+    assert [differences(granted, one) for one in grants] == [[]]
+
+
+def client_knows_the_same(cluster: StoredCluster) -> None:
+    """Descriptors, addresses, and what was signed, which is given again to the letter."""
+    for name, wallet in cluster.facts["wallets"].items():
+        about = ("--wallet", name)
+        assert cluster.told(CLIENT, "descriptor", *about)["descriptor"] == wallet["descriptor"]
+        for index, address in enumerate(wallet["addresses"]):
+            assert cluster.told(CLIENT, "address", *about, "--index", str(index))["address"] == address
+    stored = [one["transaction"] for one in cluster.facts["requests"].values() if "transaction" in one]
+    signed = [asked for asked in cluster.asked if asked.signed is not None]
+    assert sorted(ask_again(cluster, asked)["transaction"] for asked in signed) == sorted(stored)
+
+
+def the_old_request_is_signed(cluster: StoredCluster) -> None:
+    """It was left open: people see it, as many owners as must sign say yes, and the same command has it signed."""
+    [asked] = [one for one in cluster.asked if one.signed is None and not one.closed]
+    request_id = asked.subject.request_id.hex()
+    for person in cluster.people:
+        requests = cluster.told(person, "requests", passphrase=True)["requests"]
+        assert [one["id"] for one in requests] == [request_id]
+    waits_at = [node for node in cluster.nodes if request_id in {one["id"] for one in cluster.pending(node)}]
+    for node in waits_at[: asked.subject.wallet.charter.t]:
+        cluster.approve(node, request_id)
+    assert ask_again(cluster, asked)["request_id"] == request_id
+
+
+def new_requests_are_signed(cluster: StoredCluster) -> None:
+    """Each old wallet pays a payee whom its owners know."""
+    payee = bytes.fromhex(cluster.facts["grant"]["facts"]["script"])
+    for name, known in cluster.book.wallets.items():
+        cluster.sign(payment(known.wallet, script=payee), name, "new")
+
+
+def ask_again(cluster: StoredCluster, asked: Asked) -> dict[str, Any]:
+    """The very command that was given then."""
+    about = asked.subject
+    return cluster.sign(about.psbt, about.wallet.charter.name, about.note)

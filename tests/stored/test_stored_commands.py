@@ -1,0 +1,14 @@
+"""Whoever typed or scripted the commands of an earlier release can go on doing so."""
+
+import json
+
+import pytest
+from stored.archives import releases
+from stored.command_table import table_of, taken_away
+
+from cluster.cli.commands import _assent
+
+
+@pytest.mark.parametrize("file", releases("-commands.json"))
+def test_nothing_of_an_earlier_release_was_taken_away(file):
+    assert taken_away(json.loads(file.read_text()), table_of(_assent, "assent")) == []

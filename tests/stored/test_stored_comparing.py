@@ -1,0 +1,92 @@
+"""The two comparisons with earlier releases find what was lost, and let pass what is new."""
+
+import copy
+
+import click
+import pytest
+from stored.command_table import table_of, taken_away
+from stored.differences import differences
+
+
+@click.group()
+def program():
+    pass
+
+
+@program.command()
+@click.argument("file")
+@click.argument("other", required=False)
+@click.option("--out", required=True)
+@click.option("--note", "-n")
+@click.option("--network", type=click.Choice(["regtest", "mainnet"]))
+def sign(**options):
+    del options
+
+
+TABLE = table_of(program, "assent")
+
+
+def test_the_table_of_a_command():
+    assert TABLE["assent sign"] == {
+        "options": ["--network", "--note", "--out", "-n"],
+        "arguments": ["file", "other"],
+        "required": ["--out", "file"],
+        "choices": {"--network": ["regtest", "mainnet"]},
+    }
+    assert taken_away(TABLE, TABLE) == []
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda table: table.pop("assent sign"), "assent sign is gone"),
+        (lambda table: table["assent sign"]["options"].remove("-n"), "assent sign: -n is gone"),
+        (
+            lambda table: table["assent sign"]["arguments"].reverse(),
+            "assent sign: its arguments were ['file', 'other'] and are ['other', 'file']",
+        ),
+        (
+            lambda table: table["assent sign"]["arguments"].remove("other"),
+            "assent sign: its arguments were ['file', 'other'] and are ['file']",
+        ),
+        (
+            lambda table: table["assent sign"]["required"].append("--note"),
+            "assent sign: --note is required now",
+        ),
+        (
+            lambda table: table["assent sign"]["choices"]["--network"].remove("mainnet"),
+            "assent sign: --network mainnet is gone",
+        ),
+    ],
+)
+def test_what_was_taken_away_is_found(change, said):
+    now = copy.deepcopy(TABLE)
+    change(now)
+    assert taken_away(TABLE, now) == [said]
+
+
+def test_new_commands_options_arguments_and_choices_take_nothing_away():
+    now = copy.deepcopy(TABLE) | {"assent new": TABLE["assent sign"]}
+    now["assent sign"]["options"].append("--new")
+    now["assent sign"]["arguments"].append("new")
+    now["assent sign"]["choices"]["--network"].append("signet")
+    assert taken_away(TABLE, now) == []
+    now["assent sign"]["choices"].clear()
+    assert taken_away(TABLE, now) == []
+
+
+STORED = {"wallets": [{"name": "savings", "t": 2, "wait_ms": 5}], "complaints": []}
+
+
+@pytest.mark.parametrize(
+    ("today", "said"),
+    [
+        ({"wallets": [{"name": "savings", "t": 2, "wait_ms": 4, "new": 1}], "complaints": []}, []),
+        ({"wallets": [{"name": "savings", "t": 3}], "complaints": []}, ["it.wallets[0].t was 2 and is 3"]),
+        ({"wallets": [{"name": "savings"}], "complaints": []}, ["it.wallets[0].t is gone"]),
+        ({"wallets": STORED["wallets"]}, ["it.complaints is gone"]),
+        ({"wallets": STORED["wallets"], "complaints": [1]}, ["it.complaints was [] and is [1]"]),
+    ],
+)
+def test_a_difference_from_what_was_stored_is_found(today, said):
+    assert differences(STORED, today) == said

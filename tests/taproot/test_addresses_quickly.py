@@ -1,0 +1,58 @@
+"""Two libraries read addresses: the quick one only where it says exactly what the careful one says."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+from btclib.script import script_pub_key
+
+from taproot import Network, address_to_script, script_to_address, script_type
+from taproot.scripts import _quickly, _script_in
+
+FRAMES = {
+    "p2wpkh": (b"\x00\x14", 20),
+    "p2tr": (b"\x51\x20", 32),
+    "p2wsh": (b"\x00\x20", 32),
+    "p2a": (b"\x51\x02", 2),
+}
+RANDOM = random.Random(5)
+
+
+def careful(text: str, network: Network) -> bytes:
+    try:
+        return _script_in(text, network)
+    except ValueError:
+        return b""
+
+
+@pytest.mark.parametrize("network", Network)
+def test_both_say_the_same_of_every_script(network: Network) -> None:
+    for _ in range(40):
+        for frame, length in FRAMES.values():
+            script = frame + RANDOM.randbytes(length)
+            address = script_pub_key.address(script, network.value)
+            assert script_to_address(script, network) == address
+            assert script_type(script) == script_pub_key.type_and_payload(script)[0]
+            for text in (address, address.upper(), f" bitcoin:{address}?amount=1"):
+                assert address_to_script(text, network) == script
+            for other in Network:
+                assert _quickly(address, other) in {b"", careful(address, other)}
+
+
+def test_what_the_careful_one_refuses_the_quick_one_never_takes() -> None:
+    for frame, length in (FRAMES["p2wpkh"], FRAMES["p2tr"]):
+        address = script_to_address(frame + RANDOM.randbytes(length), Network.REGTEST)
+        assert address is not None
+        for _ in range(150):
+            place, letter = (
+                RANDOM.randrange(len(address)),
+                RANDOM.choice("qpzry9x8gf2tvdw0s3jn54khce6mua7lB1 "),
+            )
+            kept = address[place + 1 :]
+            for text in (
+                f"{address[:place]}{letter}{kept}",
+                address[:place] + kept,
+                address[:place] + letter + address[place:],
+            ):
+                assert _quickly(text, Network.REGTEST) in {b"", careful(text, Network.REGTEST)}

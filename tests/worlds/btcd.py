@@ -1,0 +1,126 @@
+"""btcd on regtest, on loopback alone: a real node with compact filters, and its RPC for mining.
+
+`make peers` builds it. It forgets its regtest chain at each start.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import socket
+import ssl
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+from typing import Any, Self
+
+from btclib.script.witness import Witness
+from btclib.tx import OutPoint, Tx, TxIn, TxOut
+
+MINER = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
+
+FAUCET = "bcrt1qft5p2uhsdcdc3l2ua4ap5qqfg4pjaqlp250x7us7a8qqhrxrxfsqseac85"
+"""The P2WSH address of the script OP_TRUE: what is mined to it, `Btcd.give` spends without a key."""
+
+_OP_TRUE = b"\x51"
+
+
+def peers() -> Path:
+    """Where `make peers` leaves what it builds."""
+    cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
+    return Path(cache) / "assent" / "peers"
+
+
+def program() -> Path:
+    """The binary that `ASSENT_BTCD` names, or that of `make peers`."""
+    return Path(os.environ.get("ASSENT_BTCD") or peers() / "btcd")
+
+
+def trusting(certificate: Path) -> ssl.SSLContext:
+    """TLS that accepts this certificate alone. OSError while its node has not written it."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(certificate)
+    return context
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+class Btcd:
+    """One node, until the block ends. lnd needs `tls`: it does not speak plain RPC."""
+
+    def __init__(self, root: Path, address: str = MINER, *, tls: bool = False) -> None:
+        root.mkdir(parents=True, exist_ok=True)
+        (root / "btcd.conf").write_text("")
+        self.rpc_port, self.port = free_port(), free_port()
+        self.certificate = root / "rpc.cert" if tls else None
+        self._rewards_given = 0
+        options = {
+            "configfile": root / "btcd.conf",
+            "datadir": root / "data",
+            "logdir": root / "logs",
+            "listen": f"127.0.0.1:{self.port}",
+            "rpclisten": f"127.0.0.1:{self.rpc_port}",
+            "rpcuser": "u",
+            "rpcpass": "p",
+            "miningaddr": address,
+            "trickleinterval": "100ms",
+        }
+        flags = ["--regtest", "--nodnsseed", "--rejectnonstd", "--txindex"]
+        flags += [f"--rpccert={self.certificate}", f"--rpckey={root / 'rpc.key'}"] if tls else ["--notls"]
+        typed = [str(program()), *flags, *(f"--{name}={value}" for name, value in options.items())]
+        quiet = subprocess.DEVNULL
+        self.process = subprocess.Popen(typed, stdin=quiet, stdout=quiet, stderr=quiet)
+
+    @property
+    def where(self) -> str:
+        return f"127.0.0.1:{self.port}"
+
+    def __call__(self, method: str, *params: object) -> Any:
+        body = json.dumps({"jsonrpc": "1.0", "id": 1, "method": method, "params": params}).encode()
+        scheme, context = ("https", trusting(self.certificate)) if self.certificate else ("http", None)
+        ask = urllib.request.Request(f"{scheme}://127.0.0.1:{self.rpc_port}/", body)
+        ask.add_header("Authorization", "Basic " + base64.b64encode(b"u:p").decode())
+        with urllib.request.urlopen(ask, timeout=600, context=context) as answer:
+            said = json.load(answer)
+        if said.get("error"):
+            raise RuntimeError(f"{method}: {said['error']}")
+        return said["result"]
+
+    def mine(self, blocks: int) -> None:
+        self("generate", blocks)
+
+    def give(self, address: str, sats: int) -> str:
+        """Pay up to 10 BTC from the next reward that was mined to `FAUCET`; the txid, not yet in a block."""
+        self._rewards_given += 1
+        reward = self("getblock", self("getblockhash", self._rewards_given))["tx"][0]
+        rest_sats = round(self("gettxout", reward, 0)["value"] * 1e8) - sats - 500
+        coin = TxIn(OutPoint(reward, 0), script_witness=Witness([_OP_TRUE]))
+        outputs = [TxOut.from_address(sats, address), TxOut.from_address(rest_sats, FAUCET)]
+        return str(self("sendrawtransaction", Tx(2, 0, [coin], outputs).serialize(True).hex()))
+
+    def undo(self, height: int) -> None:
+        """Take back the block at this height and all that follow."""
+        self("invalidateblock", self("getblockhash", height))
+
+    def __enter__(self) -> Self:
+        for _ in range(1200):
+            try:
+                self("getblockcount")
+                return self
+            except OSError:
+                if self.process.poll() is not None:
+                    break
+                time.sleep(0.1)
+        self.process.kill()
+        self.process.wait()
+        raise AssertionError("btcd did not start")
+
+    def __exit__(self, *what: object) -> None:
+        self.process.terminate()
+        self.process.wait(30)

@@ -1,0 +1,68 @@
+"""A wallet that an outsider signs with, in either scheme: the main way of MuSig2, or a leaf beside a FROST key."""
+
+from __future__ import annotations
+
+from worlds.outside import Outsiderly
+from worlds.spends import STRANGER
+from worlds.world import World
+
+from cluster.devices.client import Client
+from cluster.devices.client_views import SigningView
+from cluster.letters.kinds import Cosigned
+from cluster.wallets.charter import LeafPlan
+from curve import tagged_hash
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+SCHEMES = ("musig2", "frost")
+
+
+class _World(World):
+    clients = ("client", "other")
+
+
+class CosignedWorld:
+    """Two nodes and an outsider, all of whom sign."""
+
+    def __init__(self, scheme: str, *, coordinators: tuple[str, ...] = ("coord",)) -> None:
+        self.world = _World(3 if scheme == "musig2" else 2, 2, coordinators=coordinators)
+        self.world.scheme = scheme
+        self.core = Outsiderly("core")
+        self.world.outsiders = (self.core.entry(cosigns=scheme == "musig2"),)
+        self.leaf = "" if scheme == "musig2" else "all"
+        if self.leaf:
+            self.world.leaves = (LeafPlan(self.leaf, "musig", (0, 1, 2), 3),)
+        self.wallet = self.world.make_wallet()
+
+    def committed(self, label: str = "rent", *, fee_sats: int = 500, core: Outsiderly | None = None) -> bytes:
+        """A payment with the outsider's nonces; it knows the secret halves of the last ones."""
+        coin = Coin(OutPoint(tagged_hash("test/coin", label.encode()), 0), 100_000, WalletPath(0, 0))
+        psbt = build_psbt(
+            self.wallet.public,
+            coins=[coin],
+            payments=[Payment(STRANGER, 40_000)],
+            fee_sats=fee_sats,
+            change=WalletPath(1, 0),
+        )
+        return (core or self.core).commit(self.wallet, psbt, (0, 1, 2), self.leaf)
+
+    def asks(self, psbt: bytes, note: str = "", *, client: str = "client") -> SigningView:
+        """A client asks for signatures."""
+        machine = self.world.seats[client].machine
+        assert isinstance(machine, Client)
+        request_id, step = machine.request(
+            self.wallet, psbt, note, self.world.now, self.world.entropy(), leaf=self.leaf
+        )
+        self.world.perform(client, step)
+        return machine.signing[request_id]
+
+    def gets_file(self, psbt: bytes, note: str = "") -> SigningView:
+        """The client asks, and all nodes sign."""
+        view = self.asks(psbt, note)
+        assert self.world.run(lambda: bool(view.parts)), (view.state, view.codes)
+        return view
+
+    def hands_in(self, view: SigningView, core: Outsiderly | None = None) -> None:
+        """The outsider signs the file, and its client hands that in."""
+        said = Cosigned(((core or self.core).sign(view.subject, view.parts),))
+        step = self.world.client.cosign(view.subject.request_id, said, self.world.now, self.world.entropy())
+        self.world.perform("client", step)

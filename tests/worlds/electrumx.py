@@ -1,0 +1,58 @@
+"""ElectrumX 2 over btcd, on loopback alone. `make peers` installs it."""
+
+from __future__ import annotations
+
+import os
+import socket
+import subprocess
+import time
+from pathlib import Path
+from typing import Self
+
+from worlds.btcd import free_port, program
+from worlds.core_double import CoreDouble
+
+
+def server() -> Path:
+    """Where `make peers` leaves it."""
+    return program().with_name("electrumx") / "bin" / "electrumx_server"
+
+
+class ElectrumX:
+    """One server over one node, until the block ends."""
+
+    def __init__(self, root: Path, core: CoreDouble) -> None:
+        (root / "db").mkdir(parents=True)
+        self.port, self.log = free_port(), root / "log"
+        settings = {
+            "COIN": "Bitcoin",
+            "NET": "regtest",
+            "DB_DIRECTORY": str(root / "db"),
+            "DB_ENGINE": "leveldb",
+            "DAEMON_URL": f"http://u:p@127.0.0.1:{core.port}/",
+            "SERVICES": f"tcp://127.0.0.1:{self.port}",
+            "PEER_DISCOVERY": "off",
+            "PEER_ANNOUNCE": "",
+            "ALLOW_ROOT": "1",
+        }
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                [server().with_name("python"), server()],
+                env={"PATH": os.environ["PATH"]} | settings,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def __enter__(self) -> Self:
+        for _ in range(300):
+            try:
+                socket.create_connection(("127.0.0.1", self.port), 1).close()
+                return self
+            except OSError:
+                time.sleep(0.1)
+        raise AssertionError(self.log.read_text()[-2000:])
+
+    def __exit__(self, *what: object) -> None:
+        self.process.terminate()
+        self.process.wait(30)

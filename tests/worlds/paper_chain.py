@@ -1,0 +1,62 @@
+"""A chain on paper: blocks of transactions that a test writes, and takes back."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+
+from chain.source import Seen, Tip
+from taproot import OutPoint
+
+
+class PaperChain:
+    """A `chain.source.Source` that says what it is told to."""
+
+    first = 0
+
+    def __init__(self, seed: int = 0) -> None:
+        self.draw = random.Random(seed)
+        self.made: list[tuple[bytes, list[Seen]]] = []
+        self.mine([])
+
+    def mine(self, seen: Sequence[Seen]) -> None:
+        self.made.append((self.draw.randbytes(32), list(seen)))
+
+    def undo(self, count: int) -> list[Seen]:
+        """Take the newest blocks back; what was in them."""
+        gone = self.made[-count:]
+        del self.made[-count:]
+        return [one for _, seen in gone for one in seen]
+
+    def tx(
+        self, spends: Sequence[OutPoint], pays: Sequence[tuple[bytes, int]], *, minted: bool = False
+    ) -> Seen:
+        txid = self.draw.randbytes(32)
+        return Seen(txid, txid, tuple(spends), tuple(pays), 100, minted)
+
+    # Source.
+
+    def follow(self) -> Tip:
+        return Tip(len(self.made) - 1, self.made[-1][0], self.time_at(len(self.made) - 1))
+
+    def hash_at(self, height: int) -> bytes:
+        return self.made[height][0] if 0 <= height < len(self.made) else b""
+
+    def time_at(self, height: int) -> int:
+        return 1_800_000_000 + 600 * height
+
+    def height_at(self, time_s: int) -> int:
+        return max(0, (time_s - 1_800_000_000) // 600)
+
+    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+        """All of them: a filter may say yes where there is nothing."""
+        yield from ((height, self.made[height][1]) for height in range(first, last + 1))
+
+    def send(self, raw: bytes) -> None:
+        raise AssertionError("nobody sends on paper")
+
+    def rate(self) -> float:
+        return 0.0
+
+    def close(self) -> None:
+        pass

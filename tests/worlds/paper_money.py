@@ -1,0 +1,151 @@
+"""The commands about money of a real client, on a paper chain, with a world's nodes to sign: no process, no socket."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+import pytest
+from worlds.homely import PASS, Home
+from worlds.paper_chain import PaperChain
+from worlds.world import World
+
+from chain.source import ChainFault, NotTaken, Seen
+from cluster.cli.clients import ClientCall
+from cluster.cli.commands import run
+from cluster.cli.verdicts import Verdicts
+from cluster.devices.asked import Asked
+from cluster.devices.client_views import SigningView
+from cluster.requests.subject import Subject
+from cluster.wallets.charter import LeafPlan
+from taproot import OutPoint, WalletPath
+
+POLICY = """\
+schema: 1
+name: any
+network: regtest
+leaves: [blocks]
+limits:
+  fee: {max: 10_000_000sat, max_share: unlimited, max_rate: 5000sat/vB}
+  amount: {sent: unlimited}
+  velocity: unlimited
+tiers:
+  - {name: any, when: {pays_only: anyone}, then: approve}
+"""
+
+
+class PaperNode(PaperChain):
+    """A paper chain with a pool of transactions: it takes what spends unspent coins, and pays more than its rivals.
+
+    `lies`: it refuses, and passes on what it was given all the same. `away`: it does not answer.
+    """
+
+    where = "paper"
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.pool: dict[bytes, Seen] = {}
+        self.lies = self.away = False
+        self.paid = 0.0
+
+    def follow(self):
+        if self.away:
+            raise ChainFault("paper: no answer")
+        return super().follow()
+
+    def send(self, raw: bytes) -> None:
+        if self.away:
+            raise ChainFault("paper: no answer")
+        one = Seen.read(raw)
+        others = [
+            tx for tx in self.pool.values() if tx.txid != one.txid and not set(tx.spends) & set(one.spends)
+        ]
+        if one not in self._standing([*others, one]):
+            raise NotTaken("the network refuses the transaction: already spent")
+        self._keep([*others, one])
+        if self.lies:
+            raise NotTaken("the network refuses the transaction: no reason")
+
+    def confirm(self, *seen: Seen) -> None:
+        """A block with these, or with the whole pool."""
+        self.mine(list(seen or self.pool.values()))
+        self._keep(self.pool.values())
+
+    def _keep(self, seen: Iterable[Seen]) -> None:
+        self.pool = {one.txid: one for one in self._standing(seen)}
+
+    def _standing(self, seen: Iterable[Seen]) -> list[Seen]:
+        """Those of these, in order, whose coins are there after all blocks."""
+        mined = [one for _, block in self.made for one in block]
+        there = {OutPoint(one.txid, n) for one in mined for n in range(len(one.pays))}
+        there -= {point for one in mined for point in one.spends}
+        found = []
+        for one in seen:
+            if set(one.spends) <= there:
+                there |= {OutPoint(one.txid, n) for n in range(len(one.pays))}
+                there -= set(one.spends)
+                found.append(one)
+        return found
+
+    def rate(self) -> float:
+        return self.paid
+
+
+def a_home(root: Path, *leaves: LeafPlan, policy: str = POLICY) -> Home:
+    """A client with a wallet, and the nodes that sign for it."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(root)
+        patch.setattr(World, "leaves", leaves)
+        home = Home.make(root, policy)
+        home.lay_down_client()
+        return home
+
+
+class Pocket:
+    """One client with a wallet on paper, and its commands."""
+
+    def __init__(self, home: Home, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+        """On a chain of its own; the home may have served others."""
+        patch.chdir(home.place.root.parent)
+        for known in Path("client/regtest").glob("coins-*"):
+            known.unlink()
+        self._laid_down = len(home.world.seats["client"].disk)
+        self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(self._laid_down), capsys
+        self.fault: Exception | None = None
+        self.asked, self.said = 0, ""
+        patch.setattr("cluster.cli.money.purse.reach", lambda *what: self.node)
+        patch.setattr("cluster.cli.money.settle.ask", self._ask)
+        patch.setattr("cluster.cli.lightning.refunding.ask", self._ask)
+        patch.setattr("cluster.cli.lightning.paying._LOOK_EVERY_S", 0.05)
+        patch.setattr("cluster.cli.money.settle._LOOK_EVERY_S", 0.01)
+
+    def _ask(
+        self, client: ClientCall, subject: Subject, earlier: Asked | None, timeout_s: int, life_s: int
+    ) -> tuple[SigningView, Verdicts]:
+        """The letters go through the world, and not through sockets."""
+        self.asked += 1
+        if self.fault is not None:
+            raise self.fault
+        view = self.home.world.request(self.wallet, subject.psbt, leaf=subject.route.name)
+        assert self.home.world.run(lambda: view.final is not None)
+        new = self.home.world.seats["client"].disk[self._laid_down :]
+        self._laid_down += len(new)
+        client.party.append(new)
+        return view, Verdicts(client.party.need_roster())
+
+    def own(self, index: int, branch: int = 0) -> bytes:
+        return self.wallet.public.script(WalletPath(branch, index))
+
+    def earn(self, *amounts: int) -> None:
+        """Others pay this wallet, in one block."""
+        self.node.confirm(*(self.node.tx([], [(self.own(n), sats)]) for n, sats in enumerate(amounts)))
+
+    def __call__(self, *words: str, fails: int = 0) -> Mapping[str, object]:
+        self.capsys.readouterr()
+        asks = words[0] in {"pay", "bump", "cancel", "consolidate"} or words[:2] == ("swap", "refund")
+        more = (*PASS, *(() if "--wait" in words else ("--wait", "1s"))) if asks else ()
+        code = run([*words, "--datadir", "client", "--json", *more])
+        out, self.said = self.capsys.readouterr()
+        assert code == fails, (out, self.said)
+        return json.loads(out) if out else {}

@@ -1,0 +1,152 @@
+"""A Bitcoin node on loopback that serves a small regtest chain of its own making, and lies where a test wants it."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from typing import Self
+
+from btclib.block import Block
+from btclib.block.block_filter import BASIC_FILTER_M, BASIC_FILTER_P, _BitWriter, _golomb_encode
+from btclib.block.build import build_block, build_coinbase
+from btclib.block.genesis import genesis_block
+from btclib.block.mining import mine
+from btclib.p2p import (
+    BlockPayload,
+    CFHeaders,
+    CFilter,
+    GetCFHeaders,
+    GetCFilters,
+    GetData,
+    GetHeaders,
+    Headers,
+    InventoryType,
+    Message,
+    NotFound,
+    Payload,
+    ServiceFlags,
+    Verack,
+    Version,
+    magic_from_network,
+)
+from btclib.tx import OutPoint, Tx, TxIn, TxOut
+from btclib.var_int import serialize as var_int
+from siphash24 import siphash24
+
+from chain.headed import twice
+
+_MAGIC = magic_from_network("regtest")
+
+
+def a_filter(block: bytes, scripts: Sequence[bytes]) -> bytes:
+    """As BIP 158 makes it, by the library's own writer."""
+    writer, last, bound = _BitWriter(), 0, len(scripts) * BASIC_FILTER_M
+    hashes = (int.from_bytes(siphash24(one, key=block[::-1][:16]).digest(), "little") for one in scripts)
+    for value in sorted(found * bound >> 64 for found in hashes):
+        _golomb_encode(writer, value - last, BASIC_FILTER_P)
+        last = value
+    return var_int(len(scripts)) + writer.flush()
+
+
+def a_chain(scripts: Sequence[bytes], fees: Sequence[int] = ()) -> list[Block]:
+    """The genesis block, and one that pays each of these scripts its subsidy, and the fee of a transaction in it."""
+    made = [genesis_block("regtest")]
+    begun = datetime.now(UTC).replace(microsecond=0) - timedelta(days=1)
+    for height, script in enumerate(scripts, 1):
+        above = made[-1].header
+        time = begun + timedelta(minutes=10 * height)
+        fee = fees[height - 1] if fees else 0
+        minted = build_coinbase(height, script, fees=fee, halving_interval=150)
+        others = [Tx(2, 0, [TxIn(OutPoint(bytes([height]) * 32, 0))], [TxOut(1_000, script)])] if fees else []
+        block = build_block(above.hash, [minted, *others], time, above.bits)
+        block.header = mine(block.header)
+        made.append(block)
+    return made
+
+
+class PaperPeer:
+    """Serves these blocks until the `with` ends. `hidden`: heights whose filter says that nothing is there.
+
+    `answers` is asked first, by command: what it returns is said instead, None for silence.
+    """
+
+    def __init__(self, blocks: Sequence[Block], *, hidden: Sequence[int] = ()) -> None:
+        self.blocks, self.answers = list(blocks), dict[str, Callable[[bytes], Sequence[Payload]]]()
+        self.filters, self.heads, before = list[bytes](), list[bytes](), bytes(32)
+        for height, block in enumerate(blocks):
+            scripts = [bytes(out.script_pub_key.script) for tx in block.transactions for out in tx.vout]
+            self.filters.append(a_filter(block.header.hash, [] if height in hidden else scripts))
+            before = twice(twice(self.filters[-1]) + before[::-1])[::-1]
+            self.heads.append(before)
+        self._listening = socket.create_server(("127.0.0.1", 0))
+        self.place = ("127.0.0.1", int(self._listening.getsockname()[1]))
+        self._lines: list[socket.socket] = []
+
+    def __enter__(self) -> Self:
+        threading.Thread(target=self._accept, daemon=True).start()
+        return self
+
+    def __exit__(self, *what: object) -> None:
+        for one in (self._listening, *self._lines):
+            with suppress(OSError):
+                one.shutdown(socket.SHUT_RDWR)
+            one.close()
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                line, _ = self._listening.accept()
+                self._lines.append(line)
+                threading.Thread(target=self._serve, args=(line,), daemon=True).start()
+
+    def _serve(self, line: socket.socket) -> None:
+        heard = b""
+        with suppress(OSError):
+            while more := line.recv(1 << 16):
+                heard += more
+                while len(heard) >= 24 and len(heard) >= (
+                    size := 24 + int.from_bytes(heard[16:20], "little")
+                ):
+                    message, heard = Message.parse(heard[:size]), heard[size:]
+                    for said in self._answer(message.command, message.payload):
+                        line.sendall(said.to_message(_MAGIC, check_validity=False).serialize())
+
+    def _answer(self, command: str, payload: bytes) -> Sequence[Payload]:
+        own = self.answers.get(command)
+        if own is not None:
+            return own(payload)
+        honest = getattr(self, f"_{command}", None)
+        return () if honest is None else honest(payload)
+
+    def _at(self, block_hash: bytes) -> int:
+        return next(height for height, one in enumerate(self.blocks) if one.header.hash == block_hash)
+
+    def _version(self, payload: bytes) -> Sequence[Payload]:
+        services = ServiceFlags.NODE_WITNESS | ServiceFlags.NODE_COMPACT_FILTERS
+        return Version(timestamp=0, nonce=1, services=services, user_agent=b"/paper/"), Verack()
+
+    def _getheaders(self, payload: bytes) -> Sequence[Payload]:
+        known = set(GetHeaders.parse(payload).locator)
+        above = max(height for height, one in enumerate(self.blocks) if one.header.hash in known)
+        return (Headers([one.header for one in self.blocks[above + 1 :]]),)
+
+    def _getcfheaders(self, payload: bytes) -> Sequence[Payload]:
+        asked = GetCFHeaders.parse(payload)
+        last = self._at(asked.stop_hash)
+        before = self.heads[asked.start_height - 1] if asked.start_height else bytes(32)
+        hashes = [twice(one)[::-1] for one in self.filters[asked.start_height : last + 1]]
+        return (CFHeaders(0, asked.stop_hash, before, hashes),)
+
+    def _getcfilters(self, payload: bytes) -> Sequence[Payload]:
+        asked = GetCFilters.parse(payload)
+        heights = range(asked.start_height, self._at(asked.stop_hash) + 1)
+        return [CFilter(0, self.blocks[one].header.hash, self.filters[one]) for one in heights]
+
+    def _getdata(self, payload: bytes) -> Sequence[Payload]:
+        wanted = GetData.parse(payload).items
+        blocks = [one for one in wanted if one.type_code == InventoryType.MSG_WITNESS_BLOCK]
+        found = [BlockPayload(self.blocks[self._at(one.hash)], True, check_validity=False) for one in blocks]
+        return found or (NotFound(wanted),)

@@ -1,0 +1,150 @@
+"""A phone without its browser: the same Python over real WebSockets, in a thread of its own, and whoever holds it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from profiles.shipped import texts
+from websockets.asyncio.client import connect
+from websockets.exceptions import WebSocketException
+
+from cluster.errors import PeerError
+from cluster.joining.planning import SET_UPS
+from cluster.machine.step import Now
+from cluster.phone.phone import Phone
+
+READY = {name: texts(name).text for pair in SET_UPS.values() for name in pair}
+OPTIONS = {"compression": None, "max_size": None, "close_timeout": 1}
+
+
+class SocketWorld:
+    """What the worker gives in a browser; `records` and `things` are its disk."""
+
+    def __init__(self, records=(), things=None) -> None:
+        self.records, self.things = list(records), dict(things or {})
+        self.events: list[tuple[str, dict]] = []
+        self.phone: Phone | None = None
+        self.where = ""
+        self.is_broken = False
+        self.said: deque[bytes] = deque()
+        self.line = None
+        self.tasks: list[asyncio.Task] = []
+
+    async def commit(self, records, things) -> None:
+        if self.is_broken:
+            raise OSError("the disk is full")
+        self.records += records
+        self.things |= things
+
+    async def ask_table(self, where, message) -> bytes:
+        try:
+            async with connect(f"ws://{where}/table", **OPTIONS) as line:
+                await line.send(message)
+                return await asyncio.wait_for(line.recv(), 5)
+        except (OSError, WebSocketException, TimeoutError):
+            raise PeerError("nobody answers") from None
+
+    async def call(self, where, path, message, *, greets) -> bytes:
+        try:
+            async with connect(f"ws://{where}{path}", **OPTIONS) as line:
+                if greets:
+                    await line.send(self.phone.greet(await line.recv()))
+                await line.send(message)
+                return await asyncio.wait_for(line.recv(), 60)
+        except (OSError, WebSocketException, TimeoutError):
+            raise PeerError("nobody answers") from None
+
+    def dial(self, where) -> None:
+        self.where = where
+        if not self.tasks:
+            self.tasks = [asyncio.create_task(self._run()), asyncio.create_task(self._tick())]
+
+    def say(self, message) -> None:
+        self.said.append(message)
+
+    def tell(self, event, facts) -> None:
+        self.events.append((event, dict(facts)))
+
+    def now(self) -> Now:
+        return Now(time.time_ns() // 1_000_000, time.monotonic_ns() // 1_000_000)
+
+    def random(self, size) -> bytes:
+        return os.urandom(size)
+
+    async def pause(self, ms) -> None:
+        await asyncio.sleep(ms / 1000)
+
+    async def _run(self) -> None:
+        while True:
+            with suppress(OSError, WebSocketException, TimeoutError):
+                async with connect(f"ws://{self.where}/letters", **OPTIONS) as self.line:
+                    await self.line.send(self.phone.greet(await self.line.recv()))
+                    speaking = asyncio.create_task(self._speak(self.line))
+                    try:
+                        async for message in self.line:
+                            await self.phone.letter(message)
+                    finally:
+                        speaking.cancel()
+            await asyncio.sleep(0.2)
+
+    async def _speak(self, line) -> None:
+        while True:
+            while self.said:
+                await line.send(self.said[0])
+                self.said.popleft()
+            await asyncio.sleep(0.01)
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(await self.phone.tick() / 1000)
+
+
+class PhoneOwner:
+    """Holds a phone and its passkey."""
+
+    def __init__(self, world: SocketWorld | None = None, secret: bytes = b"f" * 32) -> None:
+        self.secret = secret
+        self.world = world or SocketWorld()
+        self._loop = asyncio.new_event_loop()
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+        self.phone = Phone(self.world, self.world.records, self.world.things, READY)
+        self.world.phone = self.phone
+
+    def begin(self, act: Callable[[], Awaitable]):
+        """A future of what an act gives."""
+
+        async def run():
+            return await act()
+
+        return asyncio.run_coroutine_threadsafe(run(), self._loop)
+
+    def does(self, act: Callable[[], Awaitable], seconds: float = 90):
+        return self.begin(act).result(seconds)
+
+    def asks(self, request: dict, *, proven: bool = False):
+        return self.does(lambda: self.phone.ask(request, self.secret if proven else None))
+
+    def until(self, ready: Callable[[], object], seconds: float = 60):
+        end = time.monotonic() + seconds
+        while not (found := ready()):
+            assert time.monotonic() < end, "it did not happen in time"
+            time.sleep(0.05)
+        return found
+
+    def closes(self) -> SocketWorld:
+        """The page is closed without a word; what its disk has."""
+
+        async def stop() -> None:
+            for task in self.world.tasks:
+                task.cancel()
+            await asyncio.gather(*self.world.tasks, return_exceptions=True)
+
+        self.does(stop)
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        return SocketWorld(self.world.records, self.world.things)

@@ -1,0 +1,53 @@
+"""Phones at a door: real WebSocket clients over loopback, each with an identity key."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from nacl.signing import SigningKey
+from websockets.sync.client import ClientConnection, connect
+
+from cluster.joining.door import answer_to
+
+COORDINATOR = b"c" * 32
+SIGNATURE = b"s" * 64
+
+
+class Key:
+    """An identity key."""
+
+    def __init__(self, seed: bytes) -> None:
+        self._key = SigningKey(seed * 32)
+        self.public = bytes(self._key.verify_key)
+
+    def sign(self, message: bytes) -> bytes:
+        return self._key.sign(message).signature
+
+
+HOME, PHONE, STRANGER = Key(b"h"), Key(b"p"), Key(b"x")
+
+
+def dial(port: int, path: str = "/letters", **options: object) -> ClientConnection:
+    return connect(
+        f"ws://127.0.0.1:{port}{path}",
+        compression=None,
+        max_size=None,
+        close_timeout=1,
+        legacy=True,
+        **options,
+    )
+
+
+def enter(port: int, key: Key = PHONE, path: str = "/letters") -> ClientConnection:
+    """Dial, and show who this is."""
+    line = dial(port, path)
+    line.send(answer_to(line.recv(), COORDINATOR, key))
+    return line
+
+
+def until(ready: Callable[[], object], seconds: float = 15) -> None:
+    end = time.monotonic() + seconds
+    while not ready():
+        assert time.monotonic() < end, "it did not happen in time"
+        time.sleep(0.005)

@@ -1,0 +1,86 @@
+"""A provider of swaps on loopback, as far as a wallet meets one. It builds its trees with btclib, not with our code."""
+
+import json
+import threading
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from btclib.hashes import ripemd160
+from btclib.key import PubKeyData
+from btclib.script import serialize
+from btclib.script.taproot import input_script_sig, output_pubkey
+from btclib_wallet.bolt11 import Bolt11Invoice
+from worlds.swaps import PROVIDER, claiming
+
+from curve import Point
+from curve.musig import KeyAggregate
+from taproot import Network, OutPoint, TapLeaf, leaf_hash, script_to_address
+
+
+class Provider(ThreadingHTTPServer):
+    """`lie` changes what an offer is made from, and `answer` what is then said."""
+
+    def __init__(self, height):
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.url, self.height, self.offers = f"http://127.0.0.1:{self.server_port}", height, {}
+        self.lie, self.answer = {}, lambda offer: (201, json.dumps(offer).encode())
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def offer(self, asked):
+        invoice, key = Bolt11Invoice.from_invoice(asked["invoice"]), PROVIDER.public_key.format()
+        terms = {
+            "hash": invoice.payment_hash,
+            "theirs": bytes.fromhex(asked["refundPublicKey"]),
+            "timeout": self.height() + 20,
+            **self.lie,
+        }
+        claim = ["OP_HASH160", ripemd160(terms["hash"]), "OP_EQUALVERIFY", key[1:], "OP_CHECKSIG"]
+        refund = [terms["theirs"][1:], "OP_CHECKSIGVERIFY", terms["timeout"], "OP_CHECKLOCKTIMEVERIFY"]
+        joint = KeyAggregate.of([Point.from_bytes(key), Point.from_bytes(terms["theirs"])]).point.to_bytes()
+        internal, tree = PubKeyData(terms.get("internal", joint)), [[(0xC0, claim)], [(0xC0, refund)]]
+        script, control = (
+            b"\x51\x20" + output_pubkey(internal, tree)[0],
+            input_script_sig(internal, tree, 0)[1],
+        )
+        self.offers[script] = (
+            asked["invoice"],
+            TapLeaf(leaf_hash(serialize(claim)), serialize(claim), control, (key[1:],), 1),
+        )
+        return {
+            "id": str(len(self.offers)),
+            "address": script_to_address(script, Network.REGTEST),
+            "swapTree": {
+                name: {"version": 192, "output": serialize(leaf).hex()}
+                for name, leaf in (("claimLeaf", claim), ("refundLeaf", refund))
+            },
+            "claimPublicKey": key.hex(),
+            "timeoutBlockHeight": terms["timeout"],
+            "expectedAmount": invoice.amount_msat // 1000 + 400,
+        }
+
+    def claim(self, lockup, pay):
+        """The transaction that takes what `lockup` locked, with the preimage that `pay` gets for the invoice."""
+        [(vout, script, sats)] = [
+            (vout, *paid) for vout, paid in enumerate(lockup.pays) if paid[0] in self.offers
+        ]
+        invoice, leaf = self.offers[script]
+        return claiming(script, leaf, OutPoint(lockup.txid, vout), sats, pay(invoice))
+
+    def server_close(self):
+        self.shutdown()
+        super().server_close()
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        is_swap = (self.path, asked["from"], asked["to"]) == ("/v2/swap/submarine", "BTC", "BTC")
+        status, body = self.server.answer(self.server.offer(asked)) if is_swap else (404, b"")
+        with suppress(ConnectionError):
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass

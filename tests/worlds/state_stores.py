@@ -1,0 +1,51 @@
+"""Both kinds of state stores, made for a test: a directory, and a client of the VSS server in this process.
+
+With `ASSENT_VSS=http://127.0.0.1:8080/vss` the client speaks to the real server that runs there instead.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from worlds.vss_double import vss_double
+
+from cluster.state_store import DirectoryStore, StateStore
+from cluster.state_store.config import address_of
+from cluster.state_store.http_line import HttpLine
+from cluster.state_store.vss import VssStore, signature_login
+from curve import SecretScalar
+
+KINDS = ("directory", "vss")
+SECRET = SecretScalar.from_bytes(bytes(31) + b"\x05")
+NOW_S = 1_800_000_000
+
+
+def vss_client(
+    url: str, store_id: str = "store", timeout_s: float = 5.0, ca_file: Path | None = None
+) -> VssStore:
+    line = HttpLine(address_of(url), timeout_s=timeout_s, ca_file=ca_file)
+    return VssStore(line, store_id, signature_login(SECRET, lambda: NOW_S))
+
+
+@contextmanager
+def made_store(kind: str, folder: Path) -> Iterator[StateStore]:
+    if kind == "directory":
+        store: StateStore = DirectoryStore(folder, "store")
+        yield store
+        store.close()
+        return
+    real = os.environ.get("ASSENT_VSS")
+    if real:
+        line = HttpLine(address_of(real), timeout_s=10)
+        store = VssStore(line, f"test-{time.time_ns()}", signature_login(SECRET, lambda: int(time.time())))
+        yield store
+        store.close()
+        return
+    with vss_double() as double:
+        store = vss_client(double.url)
+        yield store
+        store.close()

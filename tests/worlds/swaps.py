@@ -1,0 +1,59 @@
+"""Invoices, swaps and their PSBTs for tests, and a provider's claim."""
+
+from hashlib import sha256
+
+from btclib.script import Witness
+from btclib.tx import OutPoint as Spent
+from btclib.tx import Tx, TxIn, TxOut
+from btclib_wallet.bolt11 import Bolt11Invoice
+from coincurve import PrivateKey
+
+from taproot import Coin, OutPoint, Payment, Swap, WalletPath, build_psbt
+from taproot.invoices import read_invoice
+from taproot.sighash import btclib_sighashes
+from taproot.swap_fields import with_proofs
+from taproot.swaps import index_for, lockup_of
+
+SHOP, PROVIDER = PrivateKey(b"s" * 32), PrivateKey(b"p" * 32)
+
+
+def preimage(label="order"):
+    return sha256(label.encode()).digest()
+
+
+def invoice(made_s, sats=50_000, label="order", *, by=SHOP, network="regtest", **more):
+    """The text of an invoice whose words are its label."""
+    hashed, msat = sha256(preimage(label)).digest(), sats * 1000 or None
+    return Bolt11Invoice.sign(
+        by.to_int(), network, made_s, hashed, bytes(32), amount_msat=msat, description=label, **more
+    ).to_invoice()
+
+
+def swap_for(text, timeout=244, **form):
+    read = read_invoice(text)
+    return Swap(read, PROVIDER.public_key.format(), index_for(read), timeout, **form)
+
+
+def locking(public, swap, *, sats=None, height=100, coin="coin", fee_sats=500, receipts=()):
+    """A PSBT with its proof; the provider takes 400 sat unless `sats` says how much is locked."""
+    paid = Payment(lockup_of(swap, public).script, sats or swap.invoice.amount_sats + 400)
+    coins = [Coin(OutPoint(sha256(coin.encode()).digest(), 0), paid.amount_sats + 100_000, WalletPath(0, 0))]
+    psbt = build_psbt(public, coins=coins, payments=[paid], fee_sats=fee_sats, change=WalletPath(1, 0))
+    return with_proofs(psbt, public, {0: swap}, height, receipts)
+
+
+def claiming(script, leaf, point, sats, secret):
+    """The provider's transaction that takes a locked coin by its claim leaf."""
+    tx = Tx(
+        2,
+        0,
+        [TxIn(Spent(point.txid[::-1], point.vout), b"", 0xFFFFFFFD)],
+        [TxOut(sats - 300, b"\x51\x20" + leaf.keys[0])],
+    )
+    [sighash] = btclib_sighashes(
+        tx.serialize(include_witness=False), [(sats, script)], {0: 0}, {0: leaf.hash}
+    )
+    tx.vin[0].script_witness = Witness(
+        [PROVIDER.sign_schnorr(sighash), secret, leaf.script, leaf.control_block]
+    )
+    return tx.serialize(include_witness=True)

@@ -1,0 +1,114 @@
+"""Whether a machine's state is what its records say: a twin that only reads them must equal the one that lived."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from worlds.watch import WatchedJudge
+from worlds.world import World
+
+from cluster.judge.policy_judge import PolicyJudge
+from cluster.node.node import Node
+from cluster.node.ticket import trace_of
+from cluster.node.vault import Vault
+from cluster.requests.shelf import FAILED_WINDOW_MS
+from curve import tagged_hash
+from policy.budget.bookings import Booked
+
+
+def unlike(world: World) -> str:
+    """The first node whose twin has another state, and where; "" for none."""
+    for name in world.node_names:
+        node = world.seats[name].machine
+        if isinstance(node, Node):
+            twin = twin_of(world, name)
+            now_ms = world.clock(name).wall_ms
+            twin._judge.inner._clock = node._judge.inner._clock
+            lived, read = lasting(node, now_ms), lasting(twin, now_ms)
+            # What failed long ago by a clock that was ahead then is forgotten, and read again.
+            read["failures"] &= lived["failures"]
+            if node.signing.tickets.kept_ms < FAILED_WINDOW_MS:
+                lived["failures"] = read["failures"]  # put away while it still counts, as no real node does
+            where = next((key for key in lived if lived[key] != read[key]), None)
+            if where is not None:
+                return f"{name}: {where} is {lived[where]}, and its records say {read[where]}"
+    return ""
+
+
+def twin_of(world: World, name: str) -> Node:
+    """Another node made of the same records; it never starts."""
+    seat = world.seats[name]
+    vault = Vault(lambda index: world._secrets(name, index), tagged_hash("test/seal", name.encode()))
+    return Node(
+        roster=world.roster,
+        roster_digest=world.roster_digest,
+        identity=seat.identity,
+        boot_id=bytes(16),
+        vault=vault,
+        judge=WatchedJudge(world.judge(name)),
+        records=world.chain(name),
+        anchored=seat.anchor,
+    )
+
+
+def counted(judge: PolicyJudge, wallet_id: bytes) -> tuple[Booked, ...]:
+    """What the windows of the policy can see; a running node may still hold more."""
+    since_ms = judge._looks_back_to(wallet_id)
+    return tuple(entry for entry in judge.book_of(wallet_id).entries if entry.booking.at_ms >= since_ms)
+
+
+def lasting(node: Node, now_ms: int) -> dict[str, Any]:
+    """What must outlive a restart; what is only in memory (nonces, links, who was heard) is not here."""
+    tickets, judge, policies = node.signing.tickets, node._judge.inner, node.policies
+    return {
+        "head": node.head,
+        "lineage": (node.heads.lineage, node.heads.deeds, node.heads._rebuilt),
+        "quarantine": node.heads.quarantine,
+        "doubts": {who: peer.doubt for who, peer in node.beats.peers.items()},
+        "peers' heads": {who: peer.kept for who, peer in node.beats.peers.items()},
+        "plans": {
+            subject: (plan.exact, plan.stage, plan.message2, plan.code, plan.sealed, plan.ack, plan.acks, plan.request)
+            for subject, plan in node.keygen.plans.items()
+        },
+        "wallets": {
+            wallet_id: (wallet.acked, wallet.next_receive, wallet.next_change, wallet.recovery_data)
+            for wallet_id, wallet in node.keygen.wallets.items()
+        },
+        "tickets": {
+            request_id: (
+                one.state, one.judged, one.signed, one.said_no, one.sessions, one.made_at_ms, one.expires_at_ms,
+                one.subject.request_id, one.wallet.next_indexes,
+            )
+            for request_id, one in tickets.whole.items()
+            if one.live
+        },
+        "ended": tickets.ended | {i: trace_of(one) for i, one in tickets.whole.items() if not one.live},
+        "owner's words": tickets._answers,
+        "people's words": tickets.people._stated,
+        "waits": tickets._waits,
+        "outsiders' nonces": tickets.commitments._requests,
+        "notices": tickets._told,
+        "failures": {
+            (client, one)
+            for client, failed in tickets._failures.items()
+            for one in failed
+            if one.made_at_ms > now_ms - FAILED_WINDOW_MS
+        },
+        "profiles": judge.profiles.kept,
+        "books": {wallet_id: counted(judge, wallet_id) for wallet_id in node.keygen.wallets},
+        "exhausted": (judge._exhausted_ms, judge._recovery_open),
+        "swaps": (judge.swaps._open, judge.swaps._recent),
+        "hour": judge._hour,
+        "freezes": (judge.holds._own, judge.holds._frozen_ms, judge.holds._by_others),
+        "grants": (judge.grants._kept, judge.grants._known),
+        "shadow": (judge.shadow._kept, judge.shadow._known, judge.shadow._said),
+        "own changes": (policies.own.pending, policies.own.ended),
+        "heard changes": {
+            change_id: (one.terms, one.heard_at_ms, one.answered, one.ended)
+            for change_id, one in policies.heard.heard.items()
+        },
+        "freezes asked": {
+            wallet_id: (one.freeze_id, one.wanted_ms, one.policy_ms) for wallet_id, one in node.freezes.issued.items()
+        },
+        "drills": (node.drills._passed, node.drills.passed_ms),
+    }  # fmt: skip
