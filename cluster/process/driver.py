@@ -340,7 +340,7 @@ class Driver:
                 return
             wakeup = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
             before = {
-                number: signal.signal(number, self._on_signal) for number in (signal.SIGTERM, signal.SIGINT)
+                number: signal.signal(number, self.on_signal) for number in (signal.SIGTERM, signal.SIGINT)
             }
             try:
                 yield reader
@@ -349,6 +349,7 @@ class Driver:
                     signal.signal(number, handler)
                 signal.set_wakeup_fd(wakeup)
 
-    def _on_signal(self, number: int, _: FrameType | None) -> None:
+    def on_signal(self, number: int, _: FrameType | None) -> None:
+        """A handler that ends `run` after this turn of the loop."""
         self._signal = number
         self._stopped = True

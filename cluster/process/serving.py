@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import signal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
@@ -69,10 +70,14 @@ def check_backend() -> None:
 
 def run_until_told(driver: Driver, control: ControlServer, up: Callable[[], None]) -> int:
     """Say that everything is up, and go on until a signal: its number, or 0; the owner's commands come by `control`."""
+    signal.signal(signal.SIGTERM, driver.on_signal)  # it may come as soon as `up` has spoken
     with closing(control):
         up()
         _settle()
-        return driver.run(control)
+        number = driver.run(control)
+        # Both `assent stop` and `assent run` say it, and the second must not kill a process that is tidying up.
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        return number
 
 
 def answers(

@@ -45,7 +45,7 @@ _with_seed = click.option("--seed-fd", type=click.IntRange(0), required=True)
 def serve_phones(call: Call, *, seed_fd: int) -> None:
     """Answer the errands of phones, until told to stop."""
     conceal_process()
-    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(0))
+    signal.signal(signal.SIGTERM, _leave)
     seed, place, door = (
         handed_seed(seed_fd),
         call.place("client"),
@@ -145,3 +145,9 @@ def carry_payment(call: Call, *, seed_fd: int, wallet_id: str, number: int) -> N
             if one.begun.number == number and one.begun in found.payments.unfinished():
                 subject = understood(client, found, one.begun.psbt, one.begun.leaf)
                 carry(client, found, one.begun, replace(subject, note=f"typed on {one.device}"), WAIT_S)
+
+
+def _leave(number: int, frame: object) -> None:
+    """End well, however often it is said."""
+    signal.signal(number, signal.SIG_IGN)
+    sys.exit(0)

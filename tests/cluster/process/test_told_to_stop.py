@@ -1,0 +1,34 @@
+"""A process that is told to stop ends well, however early and however often it is told."""
+
+import subprocess
+import sys
+
+import pytest
+
+SERVES = """
+import atexit, os, signal, sys
+from pathlib import Path
+from cluster.machine.step import Step
+from cluster.process.control_socket import ControlServer
+from cluster.process.driver import Driver
+from cluster.process.serving import run_until_told
+from cluster.transport import NodeLinks
+
+def tell(moment):
+    if moment in sys.argv:
+        os.kill(os.getpid(), signal.SIGTERM)
+
+class Idle:
+    def start(self, now, entropy):
+        tell("running")
+        return Step()
+
+atexit.register(tell, "leaving")
+control = ControlServer(Path("control").absolute(), lambda request: {})
+assert run_until_told(Driver(Idle(), [], NodeLinks({})), control, lambda: tell("ready")) == signal.SIGTERM
+"""
+
+
+@pytest.mark.parametrize("moments", [["ready"], ["running", "leaving"]], ids="+".join)
+def test_it_ends_with_zero(tmp_path, moments):
+    assert subprocess.run([sys.executable, "-c", SERVES, *moments], cwd=tmp_path, check=False).returncode == 0
