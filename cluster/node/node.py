@@ -6,23 +6,16 @@ Step, whose records are on disk before any of its letters leaves.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from cluster.judge.chain_news import ChainNews
-from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts
 from cluster.judge.shadow import Drafting
-from cluster.letters.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
+from cluster.letters.codec import BadLetter, Letter, open_letter
 from cluster.letters.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
-from cluster.machine.complaints import Complaints, proof_in
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.complaints import proof_in
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
-from cluster.node.chain import ChainDesk
-from cluster.node.drills import DrillDesk
-from cluster.node.freezes import FreezeDesk
+from cluster.node.desks import Desks
 from cluster.node.granting import heed_grant
-from cluster.node.keygen import KeygenDesk
 from cluster.node.owner_words import (
     AddressesUsed,
     ClockConfirmed,
@@ -37,29 +30,10 @@ from cluster.node.owner_words import (
     Thaw,
 )
 from cluster.node.plans import Plan
-from cluster.node.policies import PolicyDesk
-from cluster.node.rebuilding import HoldingDesk
-from cluster.node.rescue_gate import RescueGate
-from cluster.node.signing import SigningDesk
-from cluster.node.swaps import SwapDesk
 from cluster.node.ticket import Ticket
-from cluster.node.trials import TrialDesk
-from cluster.node.vault import Vault
-from cluster.peers.clocks import ClockDesk
-from cluster.peers.heads import HeadDesk
-from cluster.peers.heartbeats import BeatDesk
-from cluster.records.chain import NO_ANCHOR, NO_WALLET, Anchored, Head
-from cluster.records.chain import Body as Entry
-from cluster.records.changes import ChangeListsProposed
+from cluster.records.chain import NO_WALLET
 from cluster.records.clocks import BootKept, ClockKept
-from cluster.records.heads import PeerHeads
-from cluster.records.journal import ComplaintKept, PolicyListsKept, SignedKept, read
-from cluster.records.past import Chain
-from cluster.records.snapshots import SnapshotKept
-from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
 from cluster.records.standing import snapshot_of
-from cluster.records.swaps import SwapKept, SwapLocked
-from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
 
 HELLO_EVERY_MS = 5_000
@@ -72,56 +46,8 @@ _KEYGEN_KINDS = range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1)
 _DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
 
 
-class Node:
+class Node(Desks):
     """One node of one cluster, over the records of its earlier runs."""
-
-    def __init__(
-        self,
-        *,
-        roster: Roster,
-        roster_digest: bytes,
-        identity: Identity,
-        boot_id: bytes,
-        vault: Vault,
-        judge: Judge,
-        records: Chain,
-        rescuers: Iterable[bytes] = (),
-        anchored: Anchored = NO_ANCHOR,
-    ) -> None:
-        """Read the records again, in order; raises ValueError when one of them makes no sense.
-
-        `rescuers` are members of the roster whom the owner lets gather a rescue, and nothing else.
-        """
-        self.roster = roster
-        self.me = identity.public
-        self._roster_digest = roster_digest
-        coordinators = [entry.identity for entry in roster.coordinators]
-        self._rescuers = frozenset(rescuers) - frozenset(coordinators)
-        self._coordinators = (*coordinators, *sorted(self._rescuers))
-        self._mouth = Mouth(identity, roster.cluster_id, boot_id)
-        # Heartbeats prove by their echoes that they are of now.
-        self._ear = Ear.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
-        self._vault = vault
-        self._judge = judge
-        self.keygen = KeygenDesk(roster, self.me, boot_id, vault)
-        self.beats = BeatDesk(roster, self.me, judge, self.keygen.wallets)
-        wallets, self._chain = self.keygen.wallets, records
-        self.heads = HeadDesk(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
-        self.signing = SigningDesk(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
-        self.chain = ChainDesk(judge, wallets, self.signing.tickets, roster.network)
-        self._trials = TrialDesk(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
-        self._swaps = SwapDesk(roster, judge, self.signing.tickets)
-        self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
-        self.policies = PolicyDesk(roster, self.me, judge, self.keygen.wallets)
-        self._clocks = ClockDesk(roster, self.me, boot_id, judge, self.keygen.wallets)
-        self.freezes = FreezeDesk(roster, self.me, judge, self.keygen.wallets)
-        self._holding = HoldingDesk(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
-        self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
-        self.complaints = Complaints(roster)
-        self.head = Head()
-        self._hello_at_ms: int | None = None
-        self._last: Now | None = None
-        self._read_again()
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """The first step after a start: remember it, say Hello, put what still waits for the owner."""
@@ -270,54 +196,6 @@ class Node:
         self.policies.own.clock_set(gained_ms, turn)
         self.freezes.clock_set(gained_ms, turn)
         self.signing.verdicts.judge_all(turn)
-
-    def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
-        """Whether a start must read a record that is older than a snapshot."""
-        match entry:
-            case ClockKept() | ComplaintKept() | SnapshotKept() | ChainFactsKept():
-                return False
-            case ChainSeen() | SpentUnheard():
-                return self.chain.needs(entry)
-            case SwapKept() | SwapLocked():
-                return self._judge.swaps.needs(entry, wallet_id)
-            case PeerHeads():
-                return self.beats.needs(entry)
-            case PolicyListsKept(version=version):
-                return version == self.policies.profiles.kept[wallet_id].version
-            case ChangeListsProposed():
-                return self.policies.own.needs(entry)
-            case SignedKept() if self._judge.needs(entry, wallet_id):
-                return True
-            case _:
-                return self.signing.tickets.needs(entry)
-
-    def _read_again(self) -> None:
-        """Take the records of earlier runs into account, in order, and then what only the last of them settles."""
-        newest_ms = 0
-        for record, head in self._chain.standing():
-            with sense_made_of(record, head.height - 1):
-                entry = read(record)
-                self._apply(entry, record.wallet_id)
-                newest_ms = max(newest_ms, entry.at_ms)
-                self.heads.grow([record])
-                self.head = head
-        self.beats.settle()
-        self.policies.profiles.settle()
-        self.signing.tickets.settle(newest_ms)
-
-    def _apply(self, entry: Entry, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
-        self.keygen.apply(entry, wallet_id)
-        self.signing.tickets.apply(entry, wallet_id)
-        if isinstance(entry, SignedKept):
-            self._judge.book(entry, wallet_id)
-        self._judge.apply(entry, wallet_id)
-        self.policies.apply(entry, wallet_id)
-        self.freezes.apply(entry, wallet_id)
-        self.beats.apply(entry)
-        self.heads.apply(entry)
-        self.drills.apply(entry, wallet_id)
-        self.chain.apply(entry)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         self._watch_clocks(now)
