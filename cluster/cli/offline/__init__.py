@@ -1,0 +1,1 @@
+"""The commands for a device without a network, and how their bundles are carried."""
