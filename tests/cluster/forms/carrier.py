@@ -1,0 +1,37 @@
+"""The smallest command that carries: it takes a bundle, may ask a question, and gives the bundle on."""
+
+import sys
+
+import click
+
+from cluster.cli.call import common
+from cluster.cli.offline.carrying import give, giving_options, take, taking_options
+from cluster.cli.output import Output, report_error
+from cluster.errors import ClusterError
+
+
+@click.command()
+@click.option("--ask", is_flag=True)
+@taking_options
+@giving_options
+@common
+def carry(call, taking, giving, ask):
+    bundle = take(call, taking)
+    if ask:
+        call.output.talk(f"heard <{click.prompt('Amount', err=True)}>")
+    call.output.give(give(call, giving, bundle, "answer.bundle"), "")
+
+
+def run(*words):
+    output = Output(as_json=False)
+    try:
+        carry.main([str(word) for word in words], standalone_mode=False, obj=output)
+    except ClusterError as error:
+        return report_error(output, error)
+    except click.Abort:
+        return 130
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(run(*sys.argv[1:]))
