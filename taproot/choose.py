@@ -48,6 +48,8 @@ class Terms:
     rate_kvb: int
     change: WalletPath
     leaf: Leaf | None = None
+    locktime: int = 0
+    """For the ordinary way; a leaf has its own."""
 
     @property
     def witness_bytes(self) -> int:
@@ -128,7 +130,7 @@ def _draft(
         payments=payments,
         fee_sats=fee,
         change=terms.change if has_change else None,
-        locktime=0 if leaf is None else leaf.after,
+        locktime=terms.locktime if leaf is None else leaf.after,
         sequence=REPLACEABLE if leaf is None or not leaf.older else leaf.older,
     )
     change = sum(one.amount_sats for one in coins) - sum(one.amount_sats for one in payments) - fee

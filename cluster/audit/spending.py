@@ -137,7 +137,7 @@ def _signed(
     def broken(text: str) -> None:
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.request_id))
 
-    if kept.height is not None and book.heights.get(kept.request_id) != kept.height:
+    if kept.height is not None and kept.height != book.heights.get(kept.request_id, _lock_of(run, kept)):
         broken("counts another height of the chain than it was judged by")
     spend = _spend(run, kept, book.used.get(entry.wallet_id, (0, 0)))
     if isinstance(spend, str):
@@ -313,3 +313,9 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     return [
         (tuple(times[key]), spends[key]) for key in spends if key in counted and len(times[key]) >= fewest
     ]
+
+
+def _lock_of(run: Run, kept: SignedKept) -> int | None:
+    """The height that a node without a chain may count: an offline one goes by the spend's lock time."""
+    subject = run.subject(kept.request_id)
+    return None if isinstance(subject, str) else subject.spend.locktime or None

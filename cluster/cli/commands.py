@@ -20,6 +20,7 @@ _COMMANDS = {
     "start": ("joining.start:start", "Begin a wallet on this device, and invite the others."),
     "join": ("joining.join:join", "Join the wallet that another device began."),
     "phone": ("phones:phone", "Phones as devices: their page, and the link that leads them here."),
+    "offline": ("offline.commands:offline", "Sign with a device that has no network, by file or QR codes."),
     "run": ("device_run:device_run", "Run everything of this device."),
     "doctor": ("doctor:doctor", "What could go wrong on this device, and what mends it."),
     "passphrase": ("passphrase:passphrase", "Change the passphrase of this device."),

@@ -44,6 +44,7 @@ __all__ = ["pay"]
 @click.option(
     "--provider", default="", metavar="URL", help="Who swaps coins for an invoice (default: the last one)."
 )
+@click.option("--offline", is_flag=True, help="A device without network is to sign: let it wait for 7 days.")
 @click.option("--dry-run", is_flag=True, help="Show the payment, and what each node would say of it.")
 @click.option("--again", is_flag=True, help="Pay once more what is on its way already.")
 @click.option(
@@ -61,6 +62,7 @@ def pay(
     coins: str,
     leaf: str,
     provider: str,
+    offline: bool,
     dry_run: bool,
     again: bool,
     wait: str,
@@ -73,9 +75,9 @@ def pay(
     """
     wait_s = duration_s(wait, "--wait")
     is_invoice = bool(provider) or any(map(is_lightning, payees))
-    if is_invoice and (len(payees) != 1 or batch or everything or leaf or again):
+    if is_invoice and (len(payees) != 1 or batch or everything or leaf or again or offline):
         raise UsageError(
-            "an invoice is paid alone, and once: without an amount, --batch, --all, --leaf or --again"
+            "an invoice is paid alone, and once: without an amount, --batch, --all, --leaf, --offline or --again"
         )
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
@@ -103,13 +105,15 @@ def pay(
                 found.payments.note_followed(begun)
                 _tell_again(call, begun)
             else:
-                terms = terms_of(found, rate_of(found, fee, within), leaf)
+                terms = terms_of(found, rate_of(found, fee, within), leaf, offline=offline)
                 once = "" if again else meant
                 draft = drafted(found, terms, paid, coins, once, everything=everything)
                 if dry_run:
                     show(client, found, draft, leaf)
                     return
                 begun = begin(client, found, meant, draft)
+            if offline:
+                found.payments.note_offline(begun)
             settle(client, found, begun, wait_s=wait_s)
 
 

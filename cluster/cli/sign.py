@@ -21,8 +21,8 @@ from cluster.cli.verdicts import Verdicts, outcome_error, say_used, tell_news
 from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.replaced import signed_before
-from cluster.errors import StateError, UsageError
-from cluster.letters.kinds import NO_ID, Request
+from cluster.errors import StateError, UsageError, Waiting
+from cluster.letters.kinds import NO_ID, Decision, Request
 from cluster.letters.states import Told
 from cluster.process.device_line import ClientLine, now
 from cluster.requests.cosign_psbt import with_parts
@@ -206,11 +206,14 @@ def ask(
     earlier: Asked | None,
     timeout_s: int,
     life_s: int,
+    *,
+    offline: bool = False,
 ) -> tuple[SigningView, Verdicts]:
     """Ask, wait, and remember how it ended; an error with its exit code when there is no signature (yet).
 
     What comes back is final, or all but signed by participants that are no nodes (`parts`). BadRequest when the second
     reading of the PSBT contradicts the first; then nothing is given out, whatever was signed.
+    Where an `offline` device is to sign, it waits only until the others have spoken.
     """
     verdicts = Verdicts(client.party.need_roster())
     with client.line() as line:
@@ -221,7 +224,7 @@ def ask(
             tell_news(client.call.output, verdicts, view)
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost it: the very same letter goes again
-            return view.final is not None or bool(view.parts) or view.state in ENDED or view.hopeless
+            return not view.open or view.hopeless or (offline and _needs_a_trip(view))
 
         try:
             line.wait(over, timeout_s)
@@ -234,7 +237,19 @@ def ask(
         heard, silence = line.client.cluster.heard, line.silence
     if view.final is not None or view.parts:
         return view, verdicts
+    if offline and view.open and _needs_a_trip(view):
+        short = view.subject.request_id.hex()[:16]
+        asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
+        first = f", once enough of {asking} have approved (assent approve {short})" if asking else ""
+        raise Waiting(f"it waits for an offline device{first}: assent offline export {short}")
     raise outcome_error(view, verdicts, silence, heard=heard)
+
+
+def _needs_a_trip(view: SigningView) -> bool:
+    """Whether all nodes that are there have spoken, and too few of them approve."""
+    there = [seen.verdict for seen in view.nodes.values() if seen.reach != "unreachable"]
+    approving = sum(one is not None and one.decision is Decision.APPROVE for one in there)
+    return bool(view.nodes) and None not in there and approving < view.subject.route.approvals
 
 
 def _said(

@@ -11,6 +11,9 @@ from cluster.coordinator.carriers import ClockCarrier, FreezeCarrier, HeadCarrie
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenDesk
+from cluster.coordinator.offline.desk import OfflineDesk
+from cluster.coordinator.offline.known import Known
+from cluster.coordinator.offline.packing import Packer
 from cluster.coordinator.people import PeopleDesk
 from cluster.coordinator.policies import PolicyCarrier
 from cluster.coordinator.presence import Presence
@@ -79,7 +82,8 @@ class Coordinator:
         self._presence = Presence(SCHEMES)
         self.keygen = KeygenDesk(roster, self._presence)
         self.signing = SigningDesk(roster, self._presence, self.keygen.wallets, records)
-        self.policies = PolicyCarrier(roster)
+        self._known = Known()
+        self.policies = PolicyCarrier(roster, self._known.nodes)
         self._freezes = FreezeCarrier(roster)
         self.heads = HeadCarrier(roster)
         self._carriers: dict[Kind, Carrier] = {
@@ -93,6 +97,9 @@ class Coordinator:
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
         self.people = PeopleDesk(roster, self._presence, self.signing.jobs, self.keygen.kept)
         self._rebuilding = RebuildingDesk(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
+        packer = Packer(roster, self._known, self.keygen, self.people, self.policies)
+        self._offline = OfflineDesk(packer, self._presence, self.signing, self._carried)
+        self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._chain = records
@@ -147,6 +154,7 @@ class Coordinator:
         self.keygen.kept.apply(entry, wallet_id)
         self.signing.jobs.apply(entry, wallet_id)
         self.people.apply(entry)
+        self._known.apply(entry, wallet_id)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._mouth, apply=self._apply)
@@ -160,6 +168,7 @@ class Coordinator:
             self.people.tick(turn),
             self._rebuilding.tick(turn),
             self._drills.tick(turn),
+            self._offline.tick(turn),
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
@@ -180,7 +189,13 @@ class Coordinator:
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
             self._freezes.greeted(sender, turn)
+            self.policies.greeted(sender, turn)
+        self._presence.hear_clock(opened, turn.now.wall_ms)
         self._handle(opened, role, turn)
+
+    def _carried(self, letter: Letter, turn: Turn) -> None:
+        """A letter out of an offline node's answer: it may be days old, and says nothing of who is there."""
+        self._handle(letter, "node", turn)
 
     def _handle(self, letter: Letter, role: str, turn: Turn) -> None:
         kind = letter.header.kind
@@ -199,7 +214,6 @@ class Coordinator:
         elif kind is Kind.PERSON_RECEIPT:
             self.people.receipt(letter, turn)
         elif kind in self._carriers:
-            self._presence.hear_clock(letter, turn.now.wall_ms)
             self._carriers[kind].carry(letter, turn)
         elif kind in _DRILL_KINDS:
             self._drills.receive(letter, turn)

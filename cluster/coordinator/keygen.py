@@ -7,6 +7,7 @@ from cluster.coordinator.plans import Making, Makings, Stage
 from cluster.coordinator.presence import Presence
 from cluster.letters.codec import BadLetter, Letter, open_inner
 from cluster.letters.kinds import (
+    NO_ID,
     KeygenConsent,
     KeygenFault,
     KeygenMessage,
@@ -131,8 +132,12 @@ class KeygenDesk:
         making.firsts.clear()
         making.said_at_ms.clear()
         self._voice.repeat(making, turn)
+        for index, message in making.ahead.items():
+            self._first(making, index, making.session_id, message, turn)
 
     def _first(self, making: Making, index: int, session_id: bytes, message: bytes, turn: Turn) -> None:
+        if session_id == NO_ID:
+            making.ahead[index], session_id = message, making.session_id
         if making.stage != Stage.RUNNING or session_id != making.session_id:
             return
         making.firsts.setdefault(index, message)
@@ -202,6 +207,7 @@ class KeygenDesk:
             return  # a node that has sent message 2 can no longer take it back
         if fault.code == "keygen-investigate" and making.gathering is not None:
             assert index is not None  # receive() checked it
+            making.investigating.add(index)
             message = making.gathering.investigation(index)
             self._voice.say(Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(message), making, turn)
             return
@@ -253,7 +259,8 @@ class KeygenDesk:
                 continue
             if making.stage == Stage.RUNNING and making.ends_at_ms <= turn.now.monotonic_ms:
                 making.stage = Stage.PROPOSED
-                making.consents.clear()
+                offline = {making.charter.members[index].identity for index in making.ahead}
+                making.consents = {one: said for one, said in making.consents.items() if one in offline}
             self._voice.repeat(making, turn)
             wake = turn.now.monotonic_ms + REPEAT_MS
         return wake
@@ -265,6 +272,13 @@ class KeygenDesk:
                 for key in [key for key in making.said_at_ms if key[1] == node]:
                     del making.said_at_ms[key]
                 self._voice.repeat(making, turn, only=node)
+
+    def brief(self, node: bytes, wallet_id: bytes, turn: Turn) -> None:
+        """Say all that an offline member needs for its next step, of one wallet or (zeros) of each."""
+        for making in self.makings.values():
+            index = making.charter.participant(node)
+            if index is not None and wallet_id in {NO_ID, making.charter.wallet_id}:
+                self._voice.brief(making, index, node, turn)
 
     def hear_stages(self, node: bytes, wallets: tuple[WalletState, ...], turn: Turn) -> None:
         """A node says how far its wallets are: tell it how those ended that it still waits for."""

@@ -78,6 +78,18 @@ class KeygenVoice:
             if only is None or only == member.identity:
                 self._repeat_to(making, index, member.identity, turn)
 
+    def brief(self, making: Making, index: int, node: bytes, turn: Turn) -> None:
+        """As `repeat`, to a member that is switched off between the steps: its session begins anew each time."""
+        making.said_at_ms = {key: at_ms for key, at_ms in making.said_at_ms.items() if key[1] != node}
+        gathering = making.gathering if making.stage == Stage.SECOND and index not in making.seconds else None
+        if gathering is not None:
+            self.say(Kind.KEYGEN_START, node, KeygenStart(making.started), making, turn)
+        self._repeat_to(making, index, node, turn)
+        if gathering is not None and index in making.investigating:
+            self.say(
+                Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(gathering.investigation(index)), making, turn
+            )
+
     def _repeat_to(self, making: Making, index: int, node: bytes, turn: Turn) -> None:
         if making.stage == Stage.PROPOSED and node not in making.consents:
             self._say_again(Kind.KEYGEN_PROPOSE, node, KeygenPropose(making.request), making, turn)

@@ -213,6 +213,12 @@ class PeopleDesk:
                 word.told_at_ms.pop(node, None)
         self._looked_at_ms = None
 
+    def brief(self, job: Job, node: bytes, turn: Turn) -> None:
+        """Say a request to an offline node, and all that people said of it."""
+        self._say(Kind.PROPOSE, Propose(job.request), job, node, turn)
+        for word in self._words.get(job.request_id, {}).values():
+            self._say(Kind.PERSON_RELAY, PersonRelay(word.signed), job, node, turn)
+
     def _carry(self, job: Job, turn: Turn) -> None:
         if job.state not in {State.OPEN, State.REFUSED}:
             return

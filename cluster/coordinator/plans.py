@@ -70,6 +70,9 @@ class Making:
     consents: dict[bytes, SignedLetter] = field(default_factory=dict)
     started: tuple[SignedLetter, ...] = ()
     firsts: dict[int, bytes] = field(default_factory=dict)
+    ahead: dict[int, bytes] = field(default_factory=dict)
+    """The first messages that offline members gave with their consents."""
+    investigating: set[int] = field(default_factory=set)
     seconds: dict[int, bytes] = field(default_factory=dict)
     gathering: Gathering | None = None
     certificate: bytes = b""
@@ -79,6 +82,17 @@ class Making:
     declined: dict[bytes, str] = field(default_factory=dict)
     unfinished: dict[int, str] = field(default_factory=dict)
     said_at_ms: dict[tuple[Kind, bytes], int] = field(default_factory=dict)
+
+    @property
+    def awaited(self) -> tuple[bytes, ...]:
+        """The members whose word this stage lacks."""
+        members = [member.identity for member in self.charter.members]
+        if self.stage == Stage.PROPOSED:
+            return tuple(one for one in members if one not in self.consents)
+        given = {Stage.RUNNING: self.firsts, Stage.SECOND: self.seconds, Stage.MADE: self.acks}.get(
+            self.stage
+        )
+        return () if given is None else tuple(one for i, one in enumerate(members) if i not in given)
 
     @property
     def digest(self) -> bytes:

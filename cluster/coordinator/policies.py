@@ -7,7 +7,7 @@ and what people said of it. So much may be of one node, whatever it announces: `
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 
 from cluster.letters.codec import BadLetter, Letter
@@ -22,6 +22,7 @@ from cluster.letters.kinds import (
     Status,
     StatusQuery,
 )
+from cluster.letters.offline import TRIP_MS
 from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
 from cluster.letters.states import Told
 from cluster.machine.step import Now
@@ -51,7 +52,9 @@ class _Announced:
 class PolicyCarrier:
     """Carries announcements to every other node and to people who ask, and consents to the node that they are for."""
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Roster, offline: Container[bytes] = ()) -> None:
+        """Nodes that are `offline` announce only when they are visited, so their word is kept longer."""
+        self._offline = offline
         self._roster = roster
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._announced: dict[bytes, list[_Announced]] = {}
@@ -75,6 +78,20 @@ class PolicyCarrier:
                 raise BadLetter("change-node", "it is about the policy of no node of this cluster")
         for addressee in addressees:
             self._relay(letter, addressee, turn)
+
+    def brief(self, node: bytes, turn: Turn) -> None:
+        """Say to an offline node what others want to change, and what people said of its own changes."""
+        self._forget_old(turn)
+        for one in (one for kept in self._announced.values() for one in kept if one.ended is None):
+            for letter in one.words.values() if one.terms.node == node else (one.letter,):
+                self._relay(letter, node, turn)
+
+    def greeted(self, node: bytes, turn: Turn) -> None:
+        """A node started: it hears what offline nodes announced while it was away."""
+        for maker, kept in self._announced.items():
+            for one in kept if maker in self._offline and maker != node else ():
+                if one.until_ms >= turn.now.wall_ms:
+                    self._relay(one.ended or one.letter, node, turn)
 
     # What people ask.
 
@@ -120,7 +137,9 @@ class PolicyCarrier:
         """Keep it in place of its node's older one for that wallet id; what people said of it is carried again."""
         self._forget_old(turn)
         terms, header = terms_of(letter), letter.header
-        until_ms = min(header.expires_at_ms, turn.now.wall_ms + KEPT_MS)
+        until_ms = min(
+            header.expires_at_ms, turn.now.wall_ms + (TRIP_MS if header.sender in self._offline else KEPT_MS)
+        )
         old = self._find(terms.id)
         new = _Announced(terms, letter, until_ms)
         if old is not None:

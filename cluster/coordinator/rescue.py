@@ -25,6 +25,7 @@ from cluster.wallets.wallet import Wallet
 _HEARD = {
     Kind.HELLO, Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW,
     Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID, Kind.PERSON_RECEIPT,
+    Kind.BUNDLE_ASK, Kind.RESERVED,
 }  # fmt: skip
 """What it hears of nodes: all that a signature takes, what time it is, and that none of them is an older copy."""
 

@@ -95,12 +95,21 @@ class Sessions:
             Order(tuple(entries), tuple(sorted(chosen - subject.route.nodes))),
             turn.now.monotonic_ms + SESSION_LIFE_MS,
         )
+        self.begin(job, session, turn)
+
+    def begin(self, job: Job, session: Session, turn: Turn) -> None:
+        """Order the members of a session; offline ones have answered before."""
         job.sessions.append(session)
         job.possible_since_ms = None
-        for node in members:
-            self._voice.say_again(Kind.ORDER, node, session.order, job, turn, session_id=session_id)
-        if job.untold:  # the order went first
-            self._voice.tell_client(job, subject.client, turn)
+        for node in session.members:
+            if node not in session.psigs:
+                self._voice.say_again(
+                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
+                )
+        if session.is_complete:
+            self._finish(job, session, turn)
+        elif job.untold:  # the order went first
+            self._voice.tell_client(job, job.subject.client, turn)
 
     def psigs(self, job: Job, letter: Letter, body: PartialSignatures, turn: Turn) -> None:
         """A signer's answer to an order; with the last one the session ends."""

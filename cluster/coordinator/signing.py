@@ -66,8 +66,8 @@ class SigningDesk:
         self._voice = Telling(presence)
         choice = Choice(roster, presence)
         self._asking = Asking(presence, choice, self._voice)
-        self._sessions = Sessions(self.jobs, choice, self._asking, self._voice)
-        self.held = HeldRequests(roster, wallets, self.jobs, self._sessions)
+        self.sessions = Sessions(self.jobs, choice, self._asking, self._voice)
+        self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._looked_at_ms: int | None = None
         self._asked: dict[bytes, tuple[int, tuple[bytes, ...]]] = {}
 
@@ -151,7 +151,7 @@ class SigningDesk:
         if job is None or job.state != State.COSIGNING or job.subject.client != letter.header.sender:
             self.query(letter, turn)
             return
-        self._sessions.cosigned(job, letter, body, turn)
+        self.sessions.cosigned(job, letter, body, turn)
 
     def query(self, letter: Letter, turn: Turn) -> None:
         """A client asks how its request stands."""
@@ -194,11 +194,11 @@ class SigningDesk:
             )
         if job.state != State.OPEN:
             if isinstance(letter.body, PartialSignatures):  # a late signature still counts
-                self._sessions.psigs(job, letter, letter.body, turn)
+                self.sessions.psigs(job, letter, letter.body, turn)
             return
         self._dispatch(job, letter, turn)
         self._asking.go_on(job, turn)
-        self._sessions.advance(job, turn)
+        self.sessions.advance(job, turn)
 
     def _dispatch(self, job: Job, letter: Letter, turn: Turn) -> None:
         node = letter.header.sender
@@ -210,12 +210,12 @@ class SigningDesk:
                 self._nonces(job, letter, letter.body, turn)
             case Withdraw():
                 job.verdicts.pop(node, None)
-                self._sessions.lost(job, node, turn)
+                self.sessions.lost(job, node, turn)
                 self._voice.tell_client(job, job.subject.client, turn)
             case Gone(about=about):
-                self._sessions.lost(job, node, turn, about)
+                self.sessions.lost(job, node, turn, about)
             case PartialSignatures():
-                self._sessions.psigs(job, letter, letter.body, turn)
+                self.sessions.psigs(job, letter, letter.body, turn)
             case Busy(retry_after_ms=retry_after_ms):
                 wait_ms = min(retry_after_ms, MAX_RETRY_MS) - REPEAT_MS
                 job.said_at_ms[(Kind.PROPOSE, node + NO_ID)] = turn.now.monotonic_ms + wait_ms
@@ -245,7 +245,7 @@ class SigningDesk:
         if verdict.decision is Decision.APPROVE:
             job.approved_at_ms[node] = turn.now.monotonic_ms
         else:
-            self._sessions.lost(job, node, turn)
+            self.sessions.lost(job, node, turn)
         if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
             self._judge_refusals(job, turn)
             job.untold = True
@@ -258,11 +258,13 @@ class SigningDesk:
         refusing = (n for n, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE)
         gone = charter.participants(refusing)
         if job.state == State.OPEN and not job.subject.possible_without(gone):
-            self._sessions.close(job, "refused", turn)
+            self.sessions.close(job, "refused", turn)
 
     def _nonces(self, job: Job, letter: Letter, body: Nonces, turn: Turn) -> None:
         node = letter.header.sender
         job.approved_at_ms.pop(node, None)
+        if letter.header.session_id != NO_ID:
+            raise BadLetter("nonces-used", "they name a session, so no node would take a new order with them")
         if len(body.pubnonces) != job.subject.nonce_count:
             raise BadLetter("nonces-count", "not one nonce per signing task")
         if not job.subject.route.group.takes_nonces(body.pubnonces):
@@ -311,11 +313,11 @@ class SigningDesk:
             if session is not None and session.ends_at_ms <= turn.now.monotonic_ms:
                 silent = set(session.members) - set(session.psigs)
                 job.stalled.update(silent)
-                self._sessions.pass_over(job, session, silent, turn)
+                self.sessions.pass_over(job, session, silent, turn)
                 self._voice.tell_client(job, job.subject.client, turn)
             self._asking.go_on(job, turn)
             self._repeat(job, turn)
-            self._sessions.advance(job, turn)
+            self.sessions.advance(job, turn)
             if job.untold:
                 self._voice.tell_client(job, job.subject.client, turn)
 
@@ -331,7 +333,7 @@ class SigningDesk:
                 )
 
     def _expire(self, job: Job, turn: Turn) -> None:
-        self._sessions.close(job, "request-expired", turn)
+        self.sessions.close(job, "request-expired", turn)
         self._voice.tell_client(job, job.subject.client, turn)
 
     def heard(self, node: bytes) -> None:
@@ -346,5 +348,5 @@ class SigningDesk:
             if node in job.nodes and node not in job.spared:
                 # Until it answers: it does not know what its earlier life said, so it takes nothing back.
                 job.ask_again_at_ms[node] = turn.now.monotonic_ms
-                self._sessions.lost(job, node, turn)
+                self.sessions.lost(job, node, turn)
                 self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)

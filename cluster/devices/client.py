@@ -43,9 +43,11 @@ from cluster.letters.kinds import (
     TrialRelay,
     WalletShown,
 )
+from cluster.letters.offline import BundleAsk, BundleTold
 from cluster.letters.statements import read_beat
 from cluster.letters.states import Told
 from cluster.letters.swaps import SwapsRelay
+from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.records.chain import Body
@@ -84,6 +86,7 @@ class Client(Device):
         self.drills: dict[bytes, DrillView] = {}
         self.trials: dict[bytes, Trial] = {}
         self.cluster = ClusterView()
+        self.courier = Courier()
         self.search: WalletSearch | None = None
         self._swaps: SwapSearch | None = None
 
@@ -203,6 +206,12 @@ class Client(Device):
         self._swaps.ask(self._turning.all, turn)
         return self._swaps, self._said(turn)
 
+    def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
+        """Ask for a bundle, or hand in an offline node's answer; `courier` hears what comes of it."""
+        turn = self._turn(now, entropy)
+        self.courier.ask(ask, self._turning.all, turn)
+        return self._said(turn)
+
     def give_up(self, subject: bytes, now: Now, entropy: bytes) -> Step:
         """Remember how a request or a proposed wallet ended that came to nothing: it is not gone on with."""
         turn = self._turn(now, entropy)
@@ -296,6 +305,8 @@ class Client(Device):
                 self.trials[request_id].hear(relay, self.roster.cluster_id)
             case SwapsRelay() if self._swaps is not None:
                 self._swaps.hear(letter, turn)
+            case BundleTold() as told:
+                self.courier.hear(letter, told)
             case Busy():
                 self.trouble = "the coordinator is busy; the request is repeated"
             case _:

@@ -10,6 +10,7 @@ from sqlite3 import Connection
 
 from cluster.errors import StateError
 from cluster.holdings.book import Book
+from cluster.letters.offline import TRIP_MS
 from taproot import Invoice, OutPoint, Payment
 
 _TABLES = """
@@ -18,6 +19,7 @@ CREATE TABLE IF NOT EXISTS payment
     state TEXT, why TEXT) STRICT;
 CREATE TABLE IF NOT EXISTS promised (txid BLOB, vout INTEGER, number INTEGER, PRIMARY KEY (txid, vout, number)) STRICT;
 CREATE TABLE IF NOT EXISTS typed (number INTEGER PRIMARY KEY, device TEXT, sats INTEGER, at_s INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS offline (number INTEGER PRIMARY KEY) STRICT;
 CREATE TABLE IF NOT EXISTS followed (number INTEGER PRIMARY KEY) STRICT;
 """
 
@@ -35,6 +37,9 @@ class State(StrEnum):
 
 ASKED_FOR_S = 24 * 3600
 """So long the nodes may answer a request, and no other payment takes its coins."""
+
+TRIP_S = TRIP_MS // 1000
+"""The same where an offline device is to sign."""
 
 
 def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
@@ -169,6 +174,15 @@ class Payments:
                 found.append({coin for coin in held if coin in spent or coin.txid in after})
         return found
 
+    def note_offline(self, begun: Begun) -> None:
+        """An offline device is to sign it, which may take days."""
+        with self._book.writing() as db:
+            db.execute("INSERT OR IGNORE INTO offline VALUES (?)", (begun.number,))
+
+    def is_offline(self, begun: Begun) -> bool:
+        """Whether that was noted."""
+        return bool(self._book.rows("SELECT 1 FROM offline WHERE number = ?", begun.number))
+
     def note_typed(self, begun: Begun, device: str, sats: int) -> None:
         """This device wants the payment made."""
         with self._book.writing() as db:
@@ -209,8 +223,10 @@ class Payments:
 
         One that its owner began to cancel is left out: only its own command may still send it.
         """
-        query = "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > ?) ORDER BY number"
-        found = self._those(query, State.SIGNED.value, State.ASKED.value, int(time.time()) - ASKED_FOR_S)
+        query = (
+            "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > iif(number IN offline, ?, ?))"
+        )
+        found = self._those(query + " ORDER BY number", State.SIGNED.value, *_being_asked())
         cancels = self._book.rows("SELECT replaces FROM payment WHERE intention LIKE 'cancel %'")
         wanted = (one for one in found if (one.txid,) not in cancels)
         return [one for one in wanted if self._is_alive(one) and self._book.state(one.txid) != "confirmed"]
@@ -248,8 +264,9 @@ class Payments:
     def promised(self) -> set[OutPoint]:
         """Coins of payments that are being asked for: no other payment takes them."""
         rows = self._book.rows(
-            "SELECT p.txid, p.vout FROM promised p JOIN payment USING (number) WHERE state = ? AND made_s > ?",
-            *(State.ASKED.value, int(time.time()) - ASKED_FOR_S),
+            "SELECT p.txid, p.vout FROM promised p JOIN payment USING (number)"
+            " WHERE state = ? AND made_s > iif(number IN offline, ?, ?)",
+            *_being_asked(),
         )
         return {OutPoint(txid, vout) for txid, vout in rows}
 
@@ -259,3 +276,8 @@ class Payments:
             txid
             for (txid,) in self._book.rows("SELECT txid FROM payment WHERE state = ?", State.SIGNED.value)
         }
+
+
+def _being_asked() -> tuple[str, int, int]:
+    """The state of a request that lives, and since when it may have it: for an offline device, and otherwise."""
+    return State.ASKED.value, int(time.time()) - TRIP_S, int(time.time()) - ASKED_FOR_S

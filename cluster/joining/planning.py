@@ -34,6 +34,8 @@ SET_UPS: Mapping[str, tuple[str, str]] = {
 }
 """The ready profile of each device, and that of the one which comes last, where three or more come."""
 
+_DRAWER = "drawer"
+
 COMPANY = "company"
 """The set-up in which people with devices of their own decide too."""
 
@@ -51,6 +53,8 @@ class Wish:
     set_up: str
     wallet: str
     threshold: int
+    offline: tuple[str, ...] = ()
+    """The devices without network, by name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,12 +74,10 @@ class Begun:
 
     def check(self, read: Read) -> None:
         """Misbehaviour unless the plan is for the wallet that was asked for here, with this device's own parties."""
-        made = Wish(read.plan.set_up, read.charter.name, read.charter.t)
+        made = Wish(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
         if (made, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
             raise Misbehaviour("the plan is not taken: this device asked for another wallet")
-        policies = (
-            _policies(made.set_up, node.name, read.roster, self.profiles) for node in read.roster.nodes
-        )
+        policies = (_policies(made, node.name, read.roster, self.profiles) for node in read.roster.nodes)
         if read.plan.policies not in policies:
             raise Misbehaviour("the plan is not taken: it has other policies than this device gives")
         try:
@@ -107,18 +109,18 @@ def make_plan(
     """
     roster = roster_of((*parts, *beside), cluster_id)
     last = [part.name for part in parts if part.role == "node"][-1]
-    policies = _policies(wish.set_up, last, roster, profiles)
+    policies = _policies(wish, last, roster, profiles)
     charter = _charter(wish, roster, wallet_id)
     return Plan(PLAN_VERSION, wish.set_up, encode(roster), encode(charter), policies, tuple(commitments))
 
 
-def _policies(set_up: str, latest: str, roster: Roster, profiles: Mapping[str, str]) -> tuple[str, ...]:
-    """The policy of each node, if this one came last."""
-    each, last = (profiles[name] for name in SET_UPS[set_up])
-    has_last = len(roster.nodes) > 2
+def _policies(wish: Wish, latest: str, roster: Roster, profiles: Mapping[str, str]) -> tuple[str, ...]:
+    """The policy of each node, if this one came last; the one that needs no clock goes to those that are offline."""
+    each, last = SET_UPS[wish.set_up]
+    has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
+    kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
     return tuple(
-        ready_policy(last if has_last and node.name == latest else each, node.name, roster)
-        for node in roster.nodes
+        ready_policy(profiles[kinds.get(node.name, each)], node.name, roster) for node in roster.nodes
     )
 
 

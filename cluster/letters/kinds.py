@@ -46,6 +46,7 @@ from cluster.letters.keygen import (
     KeygenStart,
     RecoveryAck,
 )
+from cluster.letters.offline import Bundle, BundleAnswer, BundleAsk, BundleTold, Pool, Reserve, Reserved
 from cluster.letters.people import OpenList, OpenRequest, PersonReceipt, PersonRelay, PersonSays, WalletShown
 from cluster.letters.policies import (
     ChangeList,
@@ -198,6 +199,13 @@ class Kind(IntEnum):
     SWAPS_ASK = 93
     SWAPS_RELAY = 94
     SWAPS_SAID = 95
+    RESERVE = 110
+    RESERVED = 111
+    BUNDLE_ASK = 112
+    BUNDLE_TOLD = 113
+    BUNDLE = 114
+    BUNDLE_ANSWER = 115
+    POOL = 116
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -217,71 +225,22 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 Body = (
-    Hello
-    | Request
-    | Intent
-    | Propose
-    | Verdict
-    | NonceRequest
-    | Nonces
-    | Order
-    | PartialSignatures
-    | Gone
-    | Busy
-    | Withdraw
-    | Final
-    | PartlySigned
-    | Cosigned
-    | StatusQuery
-    | Status
-    | KeygenRequest
-    | KeygenPropose
-    | KeygenConsent
-    | KeygenStart
-    | KeygenMessage
-    | KeygenCertificate
-    | KeygenFault
-    | RecoveryAck
-    | KeygenFinal
-    | PersonSays
-    | PersonRelay
-    | PersonReceipt
-    | OpenList
-    | WalletShown
-    | PolicyChange
-    | PolicyConsent
-    | PolicyEnded
-    | PolicyReceipt
-    | PolicyRelay
-    | ChangeList
-    | ClockAsk
-    | ClockSaid
-    | ClockRelay
-    | FreezeSaid
-    | FreezeReceipt
-    | FreezeRelay
-    | HeldList
-    | HeldAsk
-    | HeldWallet
-    | HeldRequest
-    | HeldWord
-    | HeldParts
-    | HeldFinal
-    | Heartbeat
-    | Beats
-    | HeadAsk
-    | HeadSaid
-    | HeadRelay
-    | DrillRequest
-    | DrillPropose
-    | DrillNonces
-    | DrillOrder
-    | DrillPsigs
-    | DrillFinal
-    | TrialRelay
-    | TrialSaid
-    | (SwapsAsk | SwapsRelay | SwapsSaid)
-)
+    Hello | StatusQuery | Status
+    | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
+    | Gone | Busy | Withdraw | PartlySigned | Cosigned
+    | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
+    | KeygenFault | RecoveryAck | KeygenFinal
+    | PersonSays | PersonRelay | PersonReceipt | OpenList | WalletShown
+    | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
+    | ClockAsk | ClockSaid | ClockRelay
+    | FreezeSaid | FreezeReceipt | FreezeRelay
+    | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldWord | HeldParts | HeldFinal
+    | Heartbeat | Beats | HeadAsk | HeadSaid | HeadRelay
+    | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
+    | TrialRelay | TrialSaid
+    | SwapsAsk | SwapsRelay | SwapsSaid
+    | Reserve | Reserved | BundleAsk | BundleTold | Bundle | BundleAnswer | Pool
+)  # fmt: skip
 """Any body."""
 
 
@@ -381,6 +340,13 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the letter inside"),
     Kind.SWAPS_SAID: _rule(SwapsSaid, 228 * 1024, "node", "the swaps", "is ignored"),
+    Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
+    Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
+    Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),
+    Kind.BUNDLE_TOLD: _rule(BundleTold, _LARGE, "coordinator", "what was drawn from pools", "is ignored"),
+    Kind.BUNDLE: _rule(Bundle, 990 * 1024, "", "what was drawn from pools", "the stored partial signatures"),
+    Kind.BUNDLE_ANSWER: _rule(BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "how it stands"),
+    Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
     Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the letter inside"),
     Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the person's consent", "is ignored"),
     Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),

@@ -96,7 +96,10 @@ class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One public nonce per signing task, good for one session and until `expires_at_ms`; none where none is needed."""
+    """One public nonce per signing task, good for one session and until `expires_at_ms`; none where none is needed.
+
+    An offline node names a session in the header: it has signed that one with them already.
+    """
 
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=MAX_INPUTS)]
     expires_at_ms: Millis

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import NO_ID, Body, Kind
+from cluster.letters.kinds import NO_ID, Body, Kind, SignedLetter
 from cluster.machine.step import Notice, Now, Outgoing, Question, Step
 from cluster.records.chain import NO_WALLET, Head, Record
 from cluster.records.chain import Body as Entry
@@ -34,6 +34,13 @@ class About(Protocol):
     @property
     def request_id(self) -> bytes:
         """The request."""
+
+
+class Topic(NamedTuple):
+    """An `About` where there is no letter, job or ticket."""
+
+    wallet_id: bytes = NO_ID
+    request_id: bytes = NO_ID
 
 
 class Turn:
@@ -128,6 +135,28 @@ class Turn:
             session_id=session_id,
             life_ms=life_ms,
         )
+
+    def write(
+        self,
+        about: About,
+        kind: Kind,
+        addressee: bytes,
+        body: Body,
+        *,
+        session_id: bytes = NO_ID,
+        life_ms: int = LETTER_LIFE_MS,
+    ) -> SignedLetter:
+        """Sign a letter that goes inside another, and does not leave by itself."""
+        self.tell_of(about, kind, addressee, body, session_id=session_id, life_ms=life_ms)
+        written = self._say.pop()
+        return SignedLetter(written.letter, written.signature)
+
+    def packed(self, speak: Callable[[], object]) -> tuple[SignedLetter, ...]:
+        """What is said while `speak` runs goes into a bundle, and not onto the wire."""
+        before = len(self._say)
+        speak()
+        self._say, said = self._say[:before], self._say[before:]
+        return tuple(SignedLetter(one.letter, one.signature) for one in said)
 
     def reply(self, letter: Letter, kind: Kind, body: Body) -> Outgoing:
         """Say this to the sender of a letter, about what the letter is about."""

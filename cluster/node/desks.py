@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Protocol
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import Ear, Identity, Mouth
+from cluster.letters.codec import Ear, Identity, Letter, Mouth
 from cluster.letters.kinds import Kind
 from cluster.machine.complaints import Complaints
+from cluster.machine.courier import Courier
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
+from cluster.machine.turn import Turn
 from cluster.node.chain import ChainDesk
 from cluster.node.drills import DrillDesk
 from cluster.node.freezes import FreezeDesk
@@ -17,6 +20,7 @@ from cluster.node.keygen import KeygenDesk
 from cluster.node.policies import PolicyDesk
 from cluster.node.rebuilding import HoldingDesk
 from cluster.node.rescue_gate import RescueGate
+from cluster.node.reserving import ReserveDesk
 from cluster.node.signing import SigningDesk
 from cluster.node.swaps import SwapDesk
 from cluster.node.trials import TrialDesk
@@ -35,6 +39,10 @@ from cluster.records.snapshots import SnapshotKept
 from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
 from cluster.records.swaps import SwapKept, SwapLocked
 from cluster.roster.roster import Roster
+
+
+class _Desk(Protocol):
+    def receive(self, letter: Letter, turn: Turn) -> None: ...
 
 
 class Desks:
@@ -82,6 +90,17 @@ class Desks:
         self.freezes = FreezeDesk(roster, self.me, judge, self.keygen.wallets)
         self._holding = HoldingDesk(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
+        self._reserving = ReserveDesk(self.signing, self.beats, self.policies.heard)
+        self.courier = Courier()
+        self._desks: dict[int, _Desk] = {
+            **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
+            **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
+            Kind.CLOCK_RELAY: self._clocks,
+            Kind.HEAD_RELAY: self.heads,
+            Kind.POLICY_RELAY: self.policies,
+            Kind.SWAPS_RELAY: self._swaps,
+            Kind.TRIAL_RELAY: self._trials,
+        }
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None

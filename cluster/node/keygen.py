@@ -37,6 +37,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.offline import KeygenDealt
 from cluster.requests.approvals import consent_fault
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.charter_words import charter_lines, participant_names
@@ -137,21 +138,34 @@ class KeygenDesk:
         if fault is not None:
             raise BadLetter("keygen-consent", fault)
         mine = open_inner(consents[self._index(plan)], Kind.KEYGEN_CONSENT)
-        if mine.header.boot_id != self._boot_id:
+        if mine.header.boot_id != self._boot_id and not plan.dealt:
             self._repeat(plan, letter.header.sender, turn)
             return
         if session_id == NO_ID:
             raise BadLetter("keygen-session", "it names no session")
         if plan.session_id != session_id:
             try:
-                plan.message1 = self._vault.keygen_start(
-                    plan.charter, session_id, turn.random(), known_keys(self.wallets)
-                )
+                plan.message1 = self._first(plan, session_id, turn)
             except KeygenTrouble as trouble:
                 self._fail(letter, plan, trouble, turn)
                 return
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
         self._say(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, letter.header.sender, turn)
+
+    def _first(self, plan: Plan, session_id: bytes, turn: Turn) -> bytes:
+        entropy = self._vault.unseal(plan.charter.wallet_id, plan.dealt) if plan.dealt else turn.random()
+        return self._vault.keygen_start(plan.charter, session_id, entropy, known_keys(self.wallets))
+
+    def deal_ahead(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
+        """An offline node gives its first message with its consent, and makes the very same again for the second.
+
+        That is no more than a coordinator could do by repeating it; the second is still given only once.
+        """
+        if not plan.dealt:
+            sealed = self._vault.seal(plan.charter.wallet_id, turn.random(), turn.random())
+            turn.note(KeygenDealt(turn.now.wall_ms, plan.digest, sealed), plan.charter.wallet_id)
+        message = KeygenMessage(self._first(plan, NO_ID, turn))
+        self._say(Kind.KEYGEN_MESSAGE1, message, plan, coordinator, turn, session=False)
 
     def _second(self, letter: Letter, message: bytes, turn: Turn) -> None:
         plan = self._plans.of(letter)

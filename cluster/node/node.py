@@ -6,11 +6,14 @@ Step, whose records are on disk before any of its letters leaves.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from cluster.judge.chain_news import ChainNews
 from cluster.judge.profiles import Texts
 from cluster.judge.shadow import Drafting
 from cluster.letters.codec import BadLetter, Letter, open_letter
 from cluster.letters.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
+from cluster.letters.offline import BundleAsk, BundleTold, Reserve
 from cluster.machine.complaints import proof_in
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
@@ -42,9 +45,6 @@ HELLO_EVERY_MS = 5_000
 MAX_CLOCK_JUMP_MS = 5_000
 """A larger jump of the wall clock against the monotonic one drops every nonce in memory."""
 
-_KEYGEN_KINDS = range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1)
-_DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
-
 
 class Node(Desks):
     """One node of one cluster, over the records of its earlier runs."""
@@ -63,7 +63,7 @@ class Node(Desks):
         """A letter arrived from the holder of an identity key; whatever is wrong with it is a complaint."""
         turn = self._turn(now, entropy)
         try:
-            self._hear(sender, letter, signature, turn)
+            self.hear(sender, letter, signature, turn)
         except BadLetter as bad:
             self.complaints.add(sender, bad.code, turn, proof_in(sender, letter, signature, bad.code))
         return self._end(turn)
@@ -157,6 +157,16 @@ class Node(Desks):
         """Its records were found altered, `what` says where: nothing is signed until the owner has dealt with it."""
         turn = self._turn(now, entropy)
         self.heads.damaged(what, turn)
+        return self._end(turn)
+
+    def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
+        """The owner asks for a bundle, or hands in an offline node's answer; `courier` hears what comes of it."""
+        return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
+
+    def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
+        """One step of a visit to this node (`cluster.offline`); no letter on the wire leads here."""
+        turn = self._turn(now, entropy)
+        act(turn)
         return self._end(turn)
 
     def questions(self, now: Now) -> tuple[Question, ...]:
@@ -256,7 +266,8 @@ class Node(Desks):
             wallets=tuple(self.policies.state_of(plan) for plan in self.keygen.begun),
         )
 
-    def _hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
+    def hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
+        """Take a coordinator's letter, from the wire or out of a bundle; BadLetter says what is wrong with it."""
         if sender not in self._coordinators:
             raise BadLetter("letter-stranger", "a node listens only to its coordinators")
         opened = open_letter(letter, signature, sender)
@@ -278,10 +289,8 @@ class Node(Desks):
             if letter.body.protocol != PROTOCOL_VERSION or letter.body.schemes != SCHEMES:
                 raise BadLetter("version-mismatch", "the coordinator speaks other versions")
             self.policies.greeted(letter, turn)
-        elif kind is Kind.CLOCK_RELAY:
-            self._clocks.receive(letter, turn)
-        elif kind in _DRILL_KINDS:
-            self.drills.receive(letter, turn)
+        elif kind in self._desks:
+            self._desks[kind].receive(letter, turn)
         elif kind is Kind.FREEZE_RELAY:
             if self.freezes.receive(letter, turn):
                 self.signing.verdicts.judge_all(turn)
@@ -289,16 +298,10 @@ class Node(Desks):
             self._holding.asked(letter, letter.body, turn)
         elif isinstance(letter.body, Beats):
             self.beats.receive(letter.body, turn)
-        elif kind is Kind.HEAD_RELAY:
-            self.heads.receive(letter, turn)
-        elif kind is Kind.POLICY_RELAY:
-            self.policies.receive(letter, turn)
-        elif kind in _KEYGEN_KINDS:
-            self.keygen.receive(letter, turn)
-        elif kind is Kind.SWAPS_RELAY:
-            self._swaps.receive(letter, turn)
-        elif kind is Kind.TRIAL_RELAY:
-            self._trials.receive(letter, turn)
+        elif isinstance(letter.body, Reserve):
+            self._reserving.receive(letter, letter.body, turn)
+        elif isinstance(letter.body, BundleTold):
+            self.courier.hear(letter, letter.body)
         elif (
             kind is not Kind.PROPOSE or self.signing.has_end(letter) or not self.chain.puts_off(letter, turn)
         ):

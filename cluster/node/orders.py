@@ -10,6 +10,7 @@ from itertools import pairwise
 from cluster.judge.judgement import Judge
 from cluster.letters.codec import BadLetter, Letter, encode
 from cluster.letters.kinds import (
+    NO_ID,
     Final,
     Gone,
     Kind,
@@ -23,7 +24,7 @@ from cluster.node.chain import keep_facts
 from cluster.node.swaps import keep_swaps
 from cluster.node.ticket import Ticket, TicketTrace
 from cluster.node.tickets import Tickets, gone, tell
-from cluster.node.vault import NoncesGone, Vault, nonces_of
+from cluster.node.vault import NoncesGone, Vault, nonces_of, reserved_for
 from cluster.node.verdicts import Verdicts
 from cluster.peers.heartbeats import BeatDesk
 from cluster.records.held import SessionKept
@@ -31,7 +32,7 @@ from cluster.records.journal import FinalKept, SignedKept
 from cluster.requests.approvals import Approval, read_approval
 from cluster.requests.subject import BadRequest, Signed, Subject
 from cluster.roster.roster import Roster, digest
-from cluster.wallets.scheme import Signer
+from cluster.wallets.scheme import Part, Signer
 from policy.judging import tags
 from policy.quorum import Seat
 
@@ -77,14 +78,16 @@ class Orders:
             gone(letter, bad.code, turn)  # slowness is nobody's fault, and others wait for an answer
             return
         signers = _signers(subject, approvals, order)
-        fault = self._fault_of(ticket, approvals, letter.header.sender, turn)
+        holder = _holder(subject, approvals, signers, letter.header.sender)
+        fault = self._fault_of(ticket, approvals, letter.header.sender, holder, turn)
         stored = self._stored(ticket, approvals, signers)
         if stored is not None:
             self._say_psigs(ticket, stored, letter.header.sender, turn)
             return
-        doubted = self._beats.approved((a.verdict_letter for a in approvals), turn)
+        offline = {a.identity for a in approvals if a.signed != NO_ID}
+        doubted = self._beats.approved((a.verdict_letter for a in approvals), turn, offline)
         if doubted:
-            # They stood in an order: whoever gave it gets fresh ones.
+            # They stood in an order: its coordinator gets fresh ones.
             self._verdicts.drop_nonces(ticket, letter.header.sender)
             gone(letter, SIGNER_DOUBTED, turn, doubted)
             return
@@ -102,7 +105,7 @@ class Orders:
                 ticket, letter.header.sender, turn
             )  # its conditions may be newer than the order
             return
-        self._sign(ticket, signers, order_digest, letter.header.sender, turn)
+        self._sign(ticket, signers, order_digest, letter.header.sender, holder, turn)
         self._beats.keep(
             [said for a in approvals if (said := statement_of(a.verdict_letter)) is not None], turn
         )
@@ -148,17 +151,17 @@ class Orders:
         return ticket.signed.get(ticket.subject.session_id(signers))
 
     def _fault_of(
-        self, ticket: Ticket, approvals: tuple[Approval, ...], coordinator: bytes, turn: Turn
+        self, ticket: Ticket, approvals: tuple[Approval, ...], coordinator: bytes, holder: bytes, turn: Turn
     ) -> str | None:
         """Why this node has no unused nonces for such an order; None when it has."""
         if not ticket.live or ticket.exhausted(coordinator, len(self._roster.coordinators)):
             return "nonces-closed"
         mine = next(approval for approval in approvals if approval.identity == self._me)
-        batch = ticket.batches.get(coordinator)
+        batch = ticket.batches.get(holder)
         if batch is None or batch.pubnonces != mine.pubnonces:
             return "nonces-gone"
         if batch.expires_at_ms < turn.now.wall_ms:
-            self._verdicts.drop_nonces(ticket, coordinator)
+            self._verdicts.drop_nonces(ticket, holder)
             return "nonces-expired"
         return None
 
@@ -168,18 +171,30 @@ class Orders:
         signers: tuple[Signer, ...],
         order_digest: bytes,
         coordinator: bytes,
+        holder: bytes,
         turn: Turn,
     ) -> None:
         subject = ticket.subject
-        pubnonces = ticket.batches.pop(coordinator).pubnonces  # _fault_of checked that it is there
+        pubnonces = ticket.batches.pop(holder).pubnonces  # _fault_of checked that it is there
         session_id = subject.session_id(signers)
         tasks = subject.tasks(frozenset(signer.participant for signer in signers))
         try:
-            name = nonces_of(subject.request_id, coordinator)
+            name = nonces_of(subject.request_id, holder)
             psigs = self._vault.sign(subject.wallet, name, signers, tasks)
         except NoncesGone:
             tell(Kind.GONE, Gone("nonces-gone"), ticket, coordinator, turn)
             return
+        ticket.orders[coordinator] += 1
+        kept = self.keep(ticket, session_id, order_digest, (pubnonces, psigs), turn)
+        if subject.route.outsiders:
+            self._keep_session(ticket, signers, kept, turn)
+        self._say_psigs(ticket, kept, coordinator, turn)
+
+    def keep(
+        self, ticket: Ticket, session_id: bytes, order_digest: bytes, part: Part, turn: Turn
+    ) -> SignedKept:
+        """Remember partial signatures, and with them the booking in the budget."""
+        subject, (pubnonces, psigs) = ticket.subject, part
         next_receive, next_change = subject.next_indexes
         kept = SignedKept(
             at_ms=turn.now.wall_ms,
@@ -202,13 +217,10 @@ class Orders:
             next_receive=next_receive,
             next_change=next_change,
         )
-        ticket.orders[coordinator] += 1
         keep_swaps(self._judge, subject, turn, is_signed=True)
         keep_facts(ticket, turn)
         turn.note(kept, subject.wallet.wallet_id)
-        if subject.route.outsiders:
-            self._keep_session(ticket, signers, kept, turn)
-        self._say_psigs(ticket, kept, coordinator, turn)
+        return kept
 
     def _keep_session(
         self, ticket: Ticket, signers: tuple[Signer, ...], kept: SignedKept, turn: Turn
@@ -298,3 +310,13 @@ def _signers(subject: Subject, approvals: tuple[Approval, ...], order: Order) ->
     if frozenset(signer.participant for signer in signers) != quorum:
         raise BadLetter("order-signers", "somebody of the quorum neither approved nor committed")
     return signers
+
+
+def _holder(
+    subject: Subject, approvals: tuple[Approval, ...], signers: tuple[Signer, ...], coordinator: bytes
+) -> bytes:
+    """Which nonces an order may use: those of a bundle only in the very session that an offline node has signed."""
+    signed = {approval.signed for approval in approvals} - {NO_ID}
+    if signed and signed != {subject.session_id(signers)}:
+        raise BadLetter("order-nonces", "an offline node has signed another session than this one")
+    return reserved_for(coordinator) if signed else coordinator

@@ -15,6 +15,7 @@ from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts, texts_of
 from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
+from cluster.letters.offline import TRIP_MS
 from cluster.letters.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
 from cluster.machine.turn import Turn
 from cluster.records.chain import Body
@@ -89,6 +90,8 @@ class Changes:
         self._judge = judge
         self.pending: dict[bytes, Pending] = {}
         self.ended: dict[bytes, PolicyEnded] = {}
+        self.is_offline = False
+        """No clock counts a cooldown here: the other nodes do (`witnessed`)."""
         self._proposed_ms: list[int] = []
         self._announced_at_ms: int | None = None
         self._boots: dict[bytes, tuple[bytes, int | None]] = {}
@@ -199,7 +202,7 @@ class Changes:
         return False
 
     def _check_proposal(self, texts: Texts, wallet_id: bytes, now_ms: int) -> None:
-        if self._judge.clock_in_doubt:
+        if self._judge.clock_in_doubt and not self.is_offline:
             raise ValueError(
                 "this profile is looser, and its cooldown needs a clock that is sure: `assent clock confirm` first"
             )
@@ -209,7 +212,8 @@ class Changes:
                 f"this profile is looser, and with the one in force it is over {MAX_CHANGE_BYTES // 1024} KiB, "
                 "the most that can be announced to the other nodes; shorten it"
             )
-        if len(self._proposed_ms) >= MAX_A_DAY and self._proposed_ms[0] > now_ms - DAY_MS:
+        is_crowded = len(self._proposed_ms) >= MAX_A_DAY and self._proposed_ms[0] > now_ms - DAY_MS
+        if is_crowded and not self.is_offline:
             raise ValueError(f"{MAX_A_DAY} changes were proposed here within a day; wait until one is older")
 
     def cancel(self, change_id: bytes, turn: Turn) -> None:
@@ -274,6 +278,12 @@ class Changes:
             receipt = PolicyReceipt(consent.change_id, consent.who)
             for coordinator in self._coordinators:
                 turn.tell(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
+
+    def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
+        """Enough nodes tell an offline one that they have known of its change for so long."""
+        standing = self.standing(pending, 0)
+        if not standing.missing and known_ms >= standing.rule.cooldown_ms:
+            self._put_in_force(pending, turn)
 
     def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
         """A coordinator spoke: one that has just started is told again of what is pending, but not without end."""
@@ -367,5 +377,6 @@ class Changes:
             counts_from_ms=pending.since_ms,
             in_doubt=self._judge.clock_in_doubt,
         )
+        life_ms = TRIP_MS if self.is_offline else ANNOUNCED_MS
         for coordinator in coordinators or self._coordinators:
-            turn.tell(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=ANNOUNCED_MS)
+            turn.tell(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=life_ms)

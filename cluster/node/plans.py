@@ -27,6 +27,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.offline import KeygenDealt
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme_table import check_new
@@ -65,6 +66,8 @@ class Plan:
     request: tuple[SignedLetter, ...] = ()
     fault: KeygenFault | None = None
     made_ms: int = 0
+    dealt: bytes = b""
+    """The sealed randomness of a first message that an offline node gave with its consent."""
 
     @property
     def digest(self) -> bytes:
@@ -95,6 +98,8 @@ class Plans:
             case KeygenSecond(charter_digest=subject, session_id=session_id, message=message):
                 plan = self.all[subject]
                 plan.stage, plan.session_id, plan.message2 = Stage.UNDECIDED, session_id, message
+            case KeygenDealt(charter_digest=subject, sealed=sealed):
+                self.all[subject].dealt = sealed
             case KeygenFailed(charter_digest=subject, code=code):
                 self.all[subject].stage, self.all[subject].code = Stage.FAILED, code
             case WalletKept(charter=exact, recovery_data=sealed):

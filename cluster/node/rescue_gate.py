@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from cluster.judge.judgement import Judge
 from cluster.letters.codec import BadLetter, Letter, open_inner
 from cluster.letters.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedLetter
+from cluster.letters.offline import BundleTold, Reserve
 from cluster.letters.signing import Final, Order
 from cluster.node.tickets import Tickets
 from cluster.requests.subject import BadRequest, Subject, understand
@@ -60,11 +61,11 @@ class RescueGate:
         if letter.header.kind in _OF_NODES:
             return
         match letter.body:
-            case Hello() | Busy() | Gone():
+            case Hello() | Busy() | Gone() | BundleTold():
                 return
             case Propose(request=request):
                 self._propose(request)
-            case NonceRequest() | Order() | Final() | PersonRelay():
+            case NonceRequest() | Order() | Final() | PersonRelay() | Reserve():
                 self._about(letter.header.request_id)
             case _:
                 raise _refusal(f"a {letter.header.kind.name}")

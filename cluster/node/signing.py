@@ -56,7 +56,7 @@ class SigningDesk:
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
         self.verdicts = Verdicts(roster, me, vault, judge, wallets, self.tickets, heads)
-        self._orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
+        self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
         self._ends: dict[bytes, Letter] = {}
         self._people = People(roster, judge, self.tickets, self.verdicts)
 
@@ -68,10 +68,10 @@ class SigningDesk:
             return
         ended = self.tickets.trace(letter.header.request_id)
         if ended is not None and isinstance(letter.body, NonceRequest | Order | Final):
-            self._orders.after_end(ended, letter, turn)
+            self.orders.after_end(ended, letter, turn)
             return
         if ended is not None and ended.final is not None and isinstance(letter.body, Propose):
-            self._orders.tell_final(ended, letter.header.sender, turn)
+            self.orders.tell_final(ended, letter.header.sender, turn)
             return
         match letter.body:
             case Propose(request=request):
@@ -79,13 +79,13 @@ class SigningDesk:
             case NonceRequest():
                 self.verdicts.nonces(letter, turn)
             case Order():
-                self._orders.order(letter, letter.body, turn)
+                self.orders.order(letter, letter.body, turn)
             case Final() if letter.header.request_id not in self.tickets.whole:
                 self._ends[letter.header.sender] = (
                     letter  # it was signed without this node: what it was follows
                 )
             case Final():
-                self._orders.final(letter, letter.body, turn)
+                self.orders.final(letter, letter.body, turn)
             case PersonRelay(word=word):
                 self._people.hear(letter, word, turn)
             case Busy() | Gone():
@@ -112,7 +112,7 @@ class SigningDesk:
             return
         assert isinstance(end.body, Final)
         try:
-            self._orders.final(end, end.body, turn)
+            self.orders.final(end, end.body, turn)
         except BadLetter:
             self.verdicts.speak(ticket, letter.header.sender, turn)
             raise

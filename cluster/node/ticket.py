@@ -15,9 +15,20 @@ from msgspec.structs import replace
 
 from cluster.judge.judgement import Judgement
 from cluster.letters.codec import Letter
-from cluster.letters.kinds import NO_ID, Decision, HeldFinal, Request, SignedLetter, SignerPart
+from cluster.letters.kinds import (
+    MAX_CODES,
+    NO_ID,
+    Decision,
+    HeldFinal,
+    Request,
+    SignedLetter,
+    SignerPart,
+    Verdict,
+)
+from cluster.machine.turn import Turn
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedKept, SignedKept
+from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.shelf import Trace, used_up
 from cluster.requests.subject import Subject, understand
 from cluster.wallets.wallet import Wallet
@@ -97,6 +108,32 @@ class Ticket:
     def live(self) -> bool:
         """Whether it can still be signed."""
         return self.state in {State.OPEN, State.MAY_BE_SIGNED}
+
+    def verdict_ends_at(self, wall_ms: int) -> int:
+        """Until when a verdict of this moment counts."""
+        until_ms = wall_ms + VERDICT_LIFE_MS
+        return until_ms if self.state is State.MAY_BE_SIGNED else min(until_ms, self.expires_at_ms)
+
+    def verdict(self, turn: Turn) -> Verdict:
+        """Its judgement, as others are told it."""
+        judgement = self.judgement
+        if self.state is State.CLOSED:
+            judgement = Judgement.refusal(("request-expired",), judgement.policy_digest)
+        demands = judgement.conditions
+        return Verdict(
+            decision=judgement.decision,
+            codes=judgement.codes[:MAX_CODES],
+            spend_id=self.subject.spend_id,
+            policy_digest=judgement.policy_digest,
+            lineage=turn.lineage,
+            chain_height=turn.head.height,
+            chain_head=turn.head.hash,
+            need_nodes=demands.need_nodes,
+            roles=demands.roles,
+            never_only=tuple(tuple(sorted(roles)) for roles in demands.never_only),
+            policies=tuple((role, tuple(sorted(digests))) for role, digests in demands.policies),
+            expires_at_ms=self.verdict_ends_at(turn.now.wall_ms),
+        )
 
     def exhausted(self, coordinator: bytes, coordinators: int) -> bool:
         """Whether this node signs no more of it for this one of so many coordinators."""

@@ -2,7 +2,8 @@
 
 One narrow door: everything goes in and comes out as plain public values, so that the vault can become a process
 of its own. Shares are in no file: they come from the seed and the recovery data each time, and nonces and the
-secrets of key generation are only ever in memory.
+secrets of key generation are only ever in memory. An offline node alone keeps two things sealed: the randomness of a
+key in the making, and the seed of a pool if its owner wants one.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from cluster.wallets.frost import FrostShare
 from cluster.wallets.musig2 import Musig2Share
 from cluster.wallets.outputs import participant_keys
 from cluster.wallets.routes import other_ids
-from cluster.wallets.scheme import Dealing, KeygenTrouble, Known, Nonces, Share, Signer
+from cluster.wallets.scheme import Dealing, KeygenTrouble, Known, Nonces, Part, Share, Signer, at_once
 from cluster.wallets.scheme_table import secret_scheme_of
 from cluster.wallets.single import SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -30,6 +31,7 @@ from curve import schnorr_sign, tagged_hash
 from taproot import SigningTask
 
 _SEAL_DOMAIN = b"assent/sealed-record/v1"
+_POOL_NEXT = "assent/pool/next"
 
 
 class NoncesGone(Exception):
@@ -110,6 +112,54 @@ class Vault:
         batch = self._nonces.pop((wallet_id, request_id), None)
         if batch is not None:
             batch.wipe()
+
+    # Signing without network.
+
+    def sign_last(
+        self,
+        wallet: Wallet,
+        route: str,
+        me: int,
+        others: Sequence[Signer],
+        tasks: Sequence[SigningTask],
+        entropy: bytes,
+    ) -> Part:
+        """Sign after all others have committed; ValueError when they make no session."""
+        return self._shares[wallet.wallet_id][route].sign_last(me, others, tasks, entropy)
+
+    def new_pool(self, wallet: Wallet, size: int, entropy: bytes) -> tuple[bytes, tuple[bytes, ...]]:
+        """The sealed seed of so many nonces, and their public halves."""
+        first = seed = tagged_hash("assent/pool/first", entropy)
+        pubnonces: list[bytes] = []
+        for _ in range(size):
+            nonce, seed = self._drawn(wallet, seed)
+            pubnonces += nonce.pubnonces
+            nonce.wipe()
+        return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
+
+    def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
+        """The sealed seed of a pool without its next `count` nonces: nothing leads back to those."""
+        seed = self.unseal(wallet.wallet_id, sealed)
+        for _ in range(count):
+            seed = tagged_hash(_POOL_NEXT, seed)
+        return self.seal(wallet.wallet_id, seed, entropy)
+
+    def sign_from_pool(
+        self, wallet: Wallet, sealed: bytes, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]
+    ) -> Part:
+        """Sign with a pool's next nonces. The same seed in another session gives the share away: use it up first."""
+        seed = self.unseal(wallet.wallet_id, sealed)
+        parts = []
+        for i, task in enumerate(tasks):
+            nonce, seed = self._drawn(wallet, seed)
+            parts.append(
+                at_once(nonce, me, [Signer(s.participant, (s.pubnonces[i],)) for s in others], [task])
+            )
+        return tuple(pubnonces[0] for pubnonces, _ in parts), tuple(psigs[0] for _, psigs in parts)
+
+    def _drawn(self, wallet: Wallet, seed: bytes) -> tuple[Nonces, bytes]:
+        share = self._shares[wallet.wallet_id][""]
+        return share.ahead(tagged_hash("assent/pool/nonce", seed)), tagged_hash(_POOL_NEXT, seed)
 
     # Making a key.
 
@@ -225,3 +275,8 @@ class Batch:
 def nonces_of(request_id: bytes, coordinator: bytes) -> bytes:
     """What the vault calls the nonces of a request at one coordinator."""
     return tagged_hash("assent/request/nonces/v1", request_id, coordinator)
+
+
+def reserved_for(coordinator: bytes) -> bytes:
+    """What stands in the place of a coordinator for the nonces that it has put into a bundle."""
+    return b"bundle/" + coordinator

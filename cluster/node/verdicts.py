@@ -206,50 +206,30 @@ class Verdicts:
 
     def say_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Say the verdict of this moment and, with an approval, the nonces that go with it."""
-        subject, judgement = ticket.subject, ticket.judgement
-        if ticket.state is State.CLOSED:
-            judgement = Judgement.refusal(("request-expired",), judgement.policy_digest)
-        demands = judgement.conditions
-        ticket.verdict_until_ms = min(turn.now.wall_ms + VERDICT_LIFE_MS, ticket.expires_at_ms)
-        if ticket.state is State.MAY_BE_SIGNED:
-            ticket.verdict_until_ms = turn.now.wall_ms + VERDICT_LIFE_MS
-        tell(
-            Kind.VERDICT,
-            Verdict(
-                decision=judgement.decision,
-                codes=judgement.codes[:MAX_CODES],
-                spend_id=subject.spend_id,
-                policy_digest=judgement.policy_digest,
-                lineage=turn.lineage,
-                chain_height=turn.head.height,
-                chain_head=turn.head.hash,
-                need_nodes=demands.need_nodes,
-                roles=demands.roles,
-                never_only=tuple(tuple(sorted(roles)) for roles in demands.never_only),
-                policies=tuple((role, tuple(sorted(digests))) for role, digests in demands.policies),
-                expires_at_ms=ticket.verdict_until_ms,
-            ),
-            ticket,
-            coordinator,
-            turn,
-        )
-        if ticket.live and judgement.approves:
+        tell(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
+        ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
+        if ticket.live and ticket.judgement.approves:
             self._say_nonces(ticket, coordinator, turn)
 
     def _say_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        nonces = self.batch(ticket, coordinator, turn.now.wall_ms + NONCE_LIFE_MS, turn)
+        tell(Kind.NONCES, nonces, ticket, coordinator, turn)
+
+    def batch(self, ticket: Ticket, holder: bytes, until_ms: int, turn: Turn) -> Nonces:
+        """The unused nonces that a coordinator, or its bundle, was given; else fresh ones, good until then."""
         subject = ticket.subject
-        batch = ticket.batches.get(coordinator)
+        batch = ticket.batches.get(holder)
         if batch is None or batch.expires_at_ms <= turn.now.wall_ms:
             pubnonces = self._vault.nonces(
                 subject.wallet,
                 subject.route.name,
-                nonces_of(subject.request_id, coordinator),
+                nonces_of(subject.request_id, holder),
                 subject.count,
                 subject.fixed_tasks,
                 turn.random(),
             )
-            batch = ticket.batches[coordinator] = Batch(pubnonces, turn.now.wall_ms + NONCE_LIFE_MS)
-        tell(Kind.NONCES, Nonces(batch.pubnonces, batch.expires_at_ms), ticket, coordinator, turn)
+            batch = ticket.batches[holder] = Batch(pubnonces, until_ms)
+        return Nonces(batch.pubnonces, batch.expires_at_ms)
 
     def nonces(self, letter: Letter, turn: Turn) -> None:
         """Fresh nonces under a standing approval, or the same live ones; else a verdict, or that they are gone."""
@@ -341,7 +321,8 @@ class Verdicts:
         was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
         self.judge_again(ticket, turn)
         if was_approved and not ticket.judgement.approves:
-            self.drop_nonces(ticket)
+            # Those in a bundle stay: a yes that has grown old during the trip can be given again.
+            self.drop_nonces(ticket, *turn.coordinators)
         for coordinator in turn.coordinators:
             if was_approved and not ticket.judgement.approves:
                 tell(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)

@@ -8,6 +8,7 @@ request. Only who can open the sealed seed can make it, so the passphrase never 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from itertools import islice
 from typing import Protocol
 
@@ -46,6 +47,7 @@ from cluster.owner.answers import (
     NodeStatus,
     NodeWallet,
 )
+from cluster.owner.bundles import BUNDLE_ACTS, carry
 from cluster.owner.facts import addresses_said, called, complaints_shown, text_of
 from cluster.owner.matters import (
     ChangeOver,
@@ -55,7 +57,14 @@ from cluster.owner.matters import (
     RequestShown,
     WalletProposed,
 )
-from cluster.owner.node_facts import chain_shown, grants_facts, heads_facts, replaced_here, wallet_of_node
+from cluster.owner.node_facts import (
+    backup_file_of,
+    chain_shown,
+    grants_facts,
+    heads_facts,
+    replaced_here,
+    wallet_of_node,
+)
 from cluster.owner.policies import (
     change_texts,
     changes_shown,
@@ -73,7 +82,6 @@ from cluster.owner.screens import SCREEN_ACTS, invoices_of, payments_of, screen
 from cluster.owner.sessions import EACH_TIME, Sessions
 from cluster.records.chain import Record
 from cluster.requests.request_words import request_words
-from cluster.wallets.backup import backup_of, write_backup
 from policy.profile.spend_words import Unusual, describe
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -122,6 +130,7 @@ class NodeDesk:
             "set-shadow": self._set_shadow,
             "end-quarantine": self._end_quarantine,
             "use-addresses": self._use_addresses,
+            **dict.fromkeys(BUNDLE_ACTS, partial(carry, node)),
         }
 
     def handle(self, request: Request, now: Now, entropy: bytes) -> tuple[Answered, Step | None]:
@@ -278,13 +287,7 @@ class NodeDesk:
         return [*plans, *tickets, *traces, *changes][:MAX_FOUND]
 
     def _backup(self, name: str) -> BackupFile:
-        plan = called(name, self._made())
-        wallet = self._node.keygen.wallets[plan.charter.wallet_id]
-        backup = backup_of(
-            self._roster_exact, wallet, plan.exact, plan.acks, self._node.keygen.wallets.values()
-        )
-        file = write_backup(backup, plan.made_ms, self._judge.swaps.terms_of(wallet.wallet_id))
-        return BackupFile(plan.charter.name, plan.stage, file.decode())
+        return backup_file_of(self._node, self._judge, self._roster_exact, called(name, self._made()))
 
     # What the owner says.
 

@@ -16,6 +16,7 @@ from cluster.node.node import Node
 from cluster.node.plans import Plan
 from cluster.owner.answers import (
     Alarm,
+    BackupFile,
     ChainShown,
     FrozenEverywhere,
     GrantLeftHere,
@@ -31,6 +32,7 @@ from cluster.owner.facts import grant_facts, is_drill_due, wallet_facts
 from cluster.peers.heads import ROLLBACK, UNPROVEN
 from cluster.peers.heartbeats import PEER_HIDDEN, Peer
 from cluster.requests.subject import Subject
+from cluster.wallets.backup import backup_of, write_backup
 from policy.profile.spend_words import Earlier
 from taproot import script_to_address
 
@@ -156,3 +158,12 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner if it runs")
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "assent chain test, and assent history")
+
+
+def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: Plan) -> BackupFile:
+    """The backup of a wallet whose key exists."""
+    wallets = node.keygen.wallets
+    wallet = wallets[plan.charter.wallet_id]
+    backup = backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values())
+    file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id))
+    return BackupFile(plan.charter.name, plan.stage, file.decode())

@@ -217,11 +217,22 @@ class HeadDesk:
         if (said.asker, said.asker_boot_id) != (self._me, self._boot_id):
             return
         for signed in said.statements:
-            statement = read_statement(signed, self._roster.cluster_id)
-            if statement.node != self._me:
-                raise BadLetter("head-stranger", "it hands back a letter that this node did not write")
-            self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
+            self.handed_back(peer, signed, turn)
         self._asking.answered.add(peer)
+
+    def handed_back(self, peer: bytes, signed: SignedLetter, turn: Turn) -> None:
+        """A peer hands back what this node once said of its chain."""
+        statement = read_statement(signed, self._roster.cluster_id)
+        if statement.node != self._me:
+            raise BadLetter("head-stranger", "it hands back a letter that this node did not write")
+        self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
+
+    def stand_alone(self, turn: Turn) -> None:
+        """An offline node can ask no peer: it goes by what its bundle handed back, and by its anchor if it has one."""
+        if self._rebuilt:
+            self._go_on(turn)
+        elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
+            self._vouched = True
 
     def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedLetter, turn: Turn) -> None:
         """A statement of an earlier lineage is settled; one of this lineage must lie on the chain."""

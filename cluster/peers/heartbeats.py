@@ -6,7 +6,7 @@ back or repeated keep nobody alive. Nothing here ever waits for anybody: signing
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
@@ -243,11 +243,12 @@ class BeatDesk:
         tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
         return self._said.get(tag, (0, 0))
 
-    def approved(self, letters: Iterable[Letter], turn: Turn) -> bytes:
+    def approved(self, letters: Iterable[Letter], turn: Turn, offline: Container[bytes] = ()) -> bytes:
         """Take the verdicts of an order into account; the node (identity key) not to be signed with, or none.
 
         A verdict from below what another life of its maker has said proves nothing, as it may only be late; but its
-        nonces are gone then, or records are, and a coordinator that hides heartbeats hides which.
+        nonces are gone then, or records are, and a coordinator that hides heartbeats hides which. Each visit to an
+        `offline` node is a life, and what it has signed comes back in any order.
         """
         for letter in letters:
             node = letter.header.sender
@@ -255,7 +256,7 @@ class BeatDesk:
             if peer is None or statement is None:
                 continue
             self._take(letter, 0, turn)
-            if peer.doubt is not None or peer.lives.outdone(statement):
+            if peer.doubt is not None or (node not in offline and peer.lives.outdone(statement)):
                 return node
         return b""
 

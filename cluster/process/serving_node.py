@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
@@ -47,12 +47,13 @@ if TYPE_CHECKING:  # no process loads the machine of another role, or what it ma
     from cluster.judge.judgement import Judge
     from cluster.judge.policy_judge import PolicyJudge
     from cluster.node.node import Node
+    from cluster.node.vault import Vault
     from cluster.process.chain_watch import ChainWatch
     from cluster.records.past import Chain
 
     JudgeOf = Callable[[Roster, bytes, Chain], Judge]
 
-__all__ = ["policy_judge", "serve_node"]
+__all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
 
 NOBODY: Mapping[bytes, str] = {}
 """No member of the roster gathers a rescue."""
@@ -89,11 +90,11 @@ def serve_node(
 
     blind(os.urandom(32))
     roster = party.need_roster()
-    anchor = _anchor(party, keys)
+    anchor = anchor_of(party, keys)
     with ExitStack() as stack:
         archive = stack.enter_context(closing(Archive(party.store)))
         judge = judge_of(roster, party.part.identity, archive)
-        node = _node(party, keys, judge, rescuers, anchor, archive)
+        node = node_of(party, keys, judge, rescuers, anchor, archive)
         set_quota(node.signing.tickets, party)
         sessions = terminals(party, keys)
         desk = NodeDesk(node, party.roster_exact, judge, lambda: party.records, sessions)
@@ -162,7 +163,7 @@ def _trouble(chain: ChainWatch | None) -> dict[str, object]:
     return {"chain_trouble": chain.trouble} if chain is not None and chain.trouble else {}
 
 
-def _anchor(party: Party, keys: Keys) -> Anchor | None:
+def anchor_of(party: Party, keys: Keys) -> Anchor | None:
     """The node's anchor, if its owner named a file for one; ConfigError where that is another file."""
     if not party.config.anchor:
         return None
@@ -171,13 +172,14 @@ def _anchor(party: Party, keys: Keys) -> Anchor | None:
     return anchor
 
 
-def _node(
+def node_of(
     party: Party,
     keys: Keys,
     judge: Judge,
-    rescuers: Mapping[bytes, str],
+    rescuers: Iterable[bytes],
     anchor: Anchor | None,
     archive: Archive,
+    vault: Vault | None = None,
 ) -> Node:
     """The machine of a node, over its records."""
     from cluster.node.node import Node
@@ -189,7 +191,7 @@ def _node(
             roster_digest=party.roster_digest,
             identity=keys.identity(),
             boot_id=os.urandom(16),
-            vault=Vault(keys.secrets, keys.sealing_key()),
+            vault=vault or Vault(keys.secrets, keys.sealing_key()),
             judge=judge,
             records=archive,
             rescuers=rescuers,

@@ -41,6 +41,7 @@ from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeIssued, FreezeMoved
 from cluster.records.heads import LineageKept, PeerDoubted, PeerHeads, PeerTrusted, QuarantineKept
 from cluster.records.held import SessionKept, WalletHeld
+from cluster.records.offline import KeygenDealt, OfflineHeard, PoolDrawn, PoolKept, PoolMoved, VisitKept
 from cluster.records.snapshots import SnapshotKept
 from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
 from cluster.records.swaps import SwapKept, SwapLocked
@@ -392,6 +393,12 @@ KINDS: dict[str, type[Body]] = {
     "spent-unheard": SpentUnheard,
     "swap": SwapKept,
     "swap-locked": SwapLocked,
+    "visit": VisitKept,
+    "keygen-dealt": KeygenDealt,
+    "pool-moved": PoolMoved,
+    "offline-heard": OfflineHeard,
+    "pool": PoolKept,
+    "pool-drawn": PoolDrawn,
     "snapshot": SnapshotKept,
 }
 """The name under which each kind of body is stored."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from cluster.letters.codec import BadLetter, Letter, open_inner
 from cluster.letters.kinds import (
+    NO_ID,
     Body,
     ClockRelay,
     Decision,
@@ -40,7 +41,10 @@ CLOCK_SKEW_MS = 2 * 60_000
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """One signer of an order: a genuine approval and the nonces it goes with."""
+    """One signer of an order: a genuine approval and the nonces it goes with.
+
+    `signed` is the session that an offline node has signed with them already; zeros for any other node.
+    """
 
     participant: int
     identity: bytes
@@ -49,6 +53,7 @@ class Approval:
     nonces_boot_id: bytes
     nonces_letter: bytes
     verdict_letter: Letter
+    signed: bytes
 
 
 def conditions_of(verdict: Verdict) -> Conditions:
@@ -124,9 +129,11 @@ def read_approval(
     assert isinstance(verdict, Verdict)
     if verdict.decision is not Decision.APPROVE or verdict.spend_id != spend_id:
         raise BadLetter("approval-missing", "a signer's verdict does not approve this spend")
-    if verdict.expires_at_ms < wall_ms:
-        raise BadLetter("approval-expired", "a signer's approval has expired")
     nonces_letter = _about(open_inner(entry.nonces, Kind.NONCES), charter, request_id)
+    signed = nonces_letter.header.session_id
+    # An offline node cannot renew its approval, nor take back what it has signed: its nonces say how long that counts.
+    if verdict.expires_at_ms < wall_ms and signed == NO_ID:
+        raise BadLetter("approval-expired", "a signer's approval has expired")
     nonces = nonces_letter.body
     assert isinstance(nonces, Nonces)
     if nonces_letter.header.sender != verdict_letter.header.sender:
@@ -145,6 +152,7 @@ def read_approval(
         nonces_letter.header.boot_id,
         entry.nonces.letter,
         verdict_letter,
+        signed,
     )
 
 

@@ -13,11 +13,12 @@ from dataclasses import dataclass
 
 from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.drills import DrillRequest, DrillRound
+from cluster.letters.offline import Drilled
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from cluster.wallets.routes import Route
-from cluster.wallets.scheme import Signer
+from cluster.wallets.scheme import Blame, Signer
 from cluster.wallets.wallet import Wallet
-from curve import Tweak, TweakContext, schnorr_verify, tagged_hash
+from curve import Point, Tweak, TweakContext, schnorr_verify, tagged_hash
 from taproot import SigningTask, WalletPath
 
 DRILL_LIFE_MS = 15 * 60_000
@@ -109,3 +110,30 @@ class Entry:
 def signers_of(entries: Sequence[Entry]) -> tuple[Signer, ...]:
     """The same for a session."""
     return tuple(Signer(entry.participant, entry.pubnonces) for entry in entries)
+
+
+def alone(wallet: Wallet, participant: int, nonce: bytes) -> tuple[bytes, SigningTask, tuple[Signer, ...]]:
+    """An offline node's drill: its id, the challenge, and stand-ins for the other signers of a quorum.
+
+    A partial signature verifies under its signer's public share, whatever nonces the others have. So none of them is
+    needed. The id covers the copy of the wallet, and the nonce of the device that asks.
+    """
+    route = wallet.routes[""]
+    if route.quorums is None:
+        others = sorted(route.nodes - {participant})[: route.least - 1]
+    else:
+        others = sorted(next(one for one in route.quorums if participant in one) - {participant})
+    drill = tagged_hash("assent/drill/alone/v1", copy_digest(wallet), nonce)
+    stand_in = (Point.GENERATOR.to_bytes() * 2,)
+    return drill, challenge(wallet, drill, 0), tuple(Signer(one, stand_in) for one in others)
+
+
+def proves_alone(wallet: Wallet, participant: int, nonce: bytes, drilled: Drilled) -> bool:
+    """Whether this shows that an offline node's share signs, and that its copy of the wallet is this one."""
+    _, task, others = alone(wallet, participant, nonce)
+    signers = (*others, Signer(participant, (drilled.pubnonce,)))
+    try:
+        wallet.routes[""].group.check(signers, {participant: (drilled.psig,)}, (task,))
+    except (Blame, ValueError):
+        return False
+    return True

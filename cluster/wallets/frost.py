@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import FROST_SCHEME, Charter
-from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Signer
+from cluster.wallets.frost_offline import NonceAhead, sign_last
+from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Part, Signer
 from curve import Point, SecretScalar, tagged_hash
 from frost import (
     CoordinatorSession,
@@ -109,6 +110,16 @@ class FrostShare:
         if tasks is None or len(tasks) != count:
             raise ValueError("a FROST wallet's tasks do not depend on who signs")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
+
+    def ahead(self, seed: bytes) -> NonceAhead:
+        """A nonce that is bound to this share alone."""
+        return NonceAhead(self._share, self._ids, seed)
+
+    def sign_last(
+        self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
+    ) -> Part:
+        """Sign after all others have committed, without state."""
+        return sign_last(self._share, self._ids, others, tasks, entropy)
 
     def under(self, ids: Mapping[int, int]) -> FrostShare:
         """The same share in a wallet whose participants are numbered otherwise."""

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import MUSIG2_SCHEME, Charter
 from cluster.wallets.outputs import aggregate_key, participant_keys, public_wallet, quorums
-from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Signer
+from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Part, Signer, at_once, bound_to
 from curve import Point, SecretScalar, tagged_hash
 from musig2 import (
     AggregateKey,
@@ -124,6 +124,16 @@ class Musig2Share:
     ) -> Musig2Nonces:
         """Fresh nonces, each from its own 32 bytes of the entropy."""
         return Musig2Nonces(self._share, self._keys, count, tasks, extra, entropy)
+
+    def ahead(self, seed: bytes) -> Musig2Nonces:
+        """A nonce that is bound to this key alone."""
+        return self.nonces(1, None, b"ahead", seed)
+
+    def sign_last(
+        self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
+    ) -> Part:
+        """libsecp256k1 has no DeterministicSign: fresh nonces are made and used up in this one call."""
+        return at_once(self.nonces(len(tasks), None, bound_to(others, tasks), entropy), me, others, tasks)
 
 
 class Musig2Group:

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import Charter
-from curve import Point
+from curve import Point, tagged_hash
 from taproot import PublicWallet, SigningTask, WalletKey
 
 
@@ -46,6 +46,10 @@ class Signer:
     pubnonces: tuple[bytes, ...]
 
 
+Part = tuple[tuple[bytes, ...], tuple[bytes, ...]]
+"""What one signer gives to a session: its public nonces and its partial signatures."""
+
+
 class Nonces(Protocol):
     """Secret nonces of one batch; they serve one session and are wiped by it."""
 
@@ -75,6 +79,26 @@ class Share(Protocol):
             extra: differs for each batch.
             entropy: 32 fresh random bytes.
         """
+
+    def ahead(self, seed: bytes) -> Nonces:
+        """The nonce of one task that is not known yet. The same seed gives the same one: it must sign only once."""
+
+    def sign_last(
+        self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
+    ) -> Part:
+        """Sign after all others have committed; no nonce outlives the call. ValueError when they make no session."""
+
+
+def at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
+    """Use nonces up that were made just now."""
+    return nonces.pubnonces, nonces.sign((*others, Signer(me, nonces.pubnonces)), tasks)
+
+
+def bound_to(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
+    """All that a last signer's session depends on: should its entropy repeat, another session gets another nonce."""
+    committed = (one.participant.to_bytes(4) + b"".join(one.pubnonces) for one in others)
+    signed = (task.sighash + b"".join(one.tweak for one in task.tweaks) for task in tasks)
+    return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
 
 
 class Dealing(Protocol):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from cluster.wallets.scheme import Blame, Signer
+from cluster.wallets.scheme import Blame, Part, Signer, at_once
 from curve import Point, SecretScalar, schnorr_sign, schnorr_verify, tagged_hash, tweaked_secret
 from taproot import ExtendedKey, SigningTask, TapLeaf, WalletKey
 
@@ -59,6 +59,16 @@ class SingleShare:
         """Randomness for one order; nothing is committed to."""
         del count, tasks
         return SingleNonces(self._secret, self._key, tagged_hash("assent/single", extra, entropy))
+
+    def ahead(self, seed: bytes) -> SingleNonces:
+        """There is nothing to make ahead."""
+        return self.nonces(1, None, b"ahead", seed)
+
+    def sign_last(
+        self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
+    ) -> Part:
+        """Whole signatures, which depend on no other signer."""
+        return at_once(self.nonces(len(tasks), tasks, b"last", entropy), me, others, tasks)
 
 
 class SingleGroup:

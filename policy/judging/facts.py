@@ -10,7 +10,7 @@ from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
-from taproot import Network, OutPoint, Spend
+from taproot import Locks, Network, OutPoint, Spend
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +140,17 @@ class Facts:
     listed_since_ms: Mapping[bytes, int] = field(default_factory=dict)
     lockups: Mapping[bytes, tuple[frozenset[OutPoint], ...]] = field(default_factory=dict)
     open_swaps: Mapping[bytes, int] = field(default_factory=dict)
+    is_offline: bool = False
+
+    @property
+    def height(self) -> int | None:
+        """Where the chain stands; for an offline node, where it must stand before this spend can be mined."""
+        if not self.is_offline:
+            return None if self.chain is None else self.chain.tip_height
+        spend = self.spend
+        return (
+            Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs]).height or None
+        )
 
     @property
     def leaving_sats(self) -> int:
@@ -157,7 +168,7 @@ class Facts:
             fee_sats=spend.fee_sats,
             payments=tuple((output.payee, output.amount_sats) for output in spend.outputs_to_others),
             initiator=self.initiator,
-            height=None if self.chain is None else self.chain.tip_height,
+            height=self.height,
             grant=grant,
             intent=b"" if self.intent is None else self.intent.id,
         )

@@ -218,9 +218,19 @@ def blocks_between(profile: Profile, facts: Facts) -> Findings:
     least = profile.value(MIN_BLOCKS)
     if least is None:
         return
-    said = _pace(least, facts)
+    said = _pace_of_locks(least, facts) if facts.is_offline else _pace(least, facts)
     if said is not None:
         yield Finding(profile.line(MIN_BLOCKS), f"{said}; {least:_} must lie between two spends")
+
+
+def _pace_of_locks(least: int, facts: Facts) -> str | None:
+    """An offline node sees no blocks; but a spend cannot be mined before its lock time, so it keeps those apart."""
+    if facts.height is None or facts.book is None:
+        return "an offline node counts blocks by lock times, and this spend is locked until no block"
+    last = facts.book.last_but(facts.spend_id)
+    if last is None or last.height is None or facts.height >= last.height + least:
+        return None
+    return f"it is locked until block {facts.height:_}, and the last spend was until {last.height:_}"
 
 
 def _pace(least: int, facts: Facts) -> str | None:

@@ -12,6 +12,7 @@ from policy.judging.condition import CHAIN
 from policy.judging.registry import RULES
 from policy.linting.budgets import budgets
 from policy.linting.names import names
+from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
 from policy.linting.rules import rules
 from policy.linting.swaps import swaps
@@ -30,10 +31,11 @@ def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
         _whole, rules, tiers, budgets, names, swaps, _change,
     )  # fmt: skip
     found = dict.fromkeys(remark for check in checks for remark in check(profile, known))
+    found |= dict.fromkeys(offline(profile) if known.is_offline else ())
     return tuple(sorted(found, key=lambda remark: (remark.line, -remark.severity, remark.path)))
 
 
-def _whole(profile: Profile, _known: Known) -> Iterator[Remark]:
+def _whole(profile: Profile, known: Known) -> Iterator[Remark]:
     if profile.receive_only.value:
         if profile.tiers:
             yield Remark.note(
@@ -45,7 +47,7 @@ def _whole(profile: Profile, _known: Known) -> Iterator[Remark]:
             profile.tiers_line, "tiers", "are missing, so everything is refused",
             "write a tier, or `receive_only: true` if that is meant",
         )  # fmt: skip
-    for tag in RULES:
+    for tag in () if known.is_offline else RULES:
         for setting in tag.settings:
             if tag.source == CHAIN and setting.key in profile.written:
                 yield Remark.warning(

@@ -60,6 +60,7 @@ class Known:
     names: Names | None = None
     now_ms: int | None = None
     request_ms: int | None = None
+    is_offline: bool = False
 
 
 NOTHING_KNOWN = Known()

@@ -7,6 +7,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 from cluster.errors import StateError
+from cluster.joining.planning import Wish
 from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.joining.table import TableKept
 from cluster.letters.codec import decode, encode
@@ -34,6 +35,17 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     ends_at_ms: int
     host: Bytes32
     kept: TableKept | None = None
+    offline: tuple[str, ...] = ()
+
+    @property
+    def wish(self) -> Wish:
+        """What the owner asked for."""
+        return Wish(self.set_up, self.wallet, self.threshold, self.offline)
+
+    @property
+    def all_know(self) -> bool:
+        """Whether every device has written the plan down: the table is not needed any more."""
+        return self.kept is not None and all(one.kept for one in self.kept.sitting)
 
 
 Kept = TypeVar("Kept", Progress, Invited)

@@ -31,7 +31,7 @@ from cluster.errors import ConfigError, UsageError
 from cluster.joining.invitation import SECRET_BYTES, Invitation
 from cluster.joining.letters import MAX_DEVICES
 from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, Read
-from cluster.joining.planning import COMPANY, LEAST_TREASURERS, SET_UPS, Begun, Wish
+from cluster.joining.planning import COMPANY, LEAST_TREASURERS, SET_UPS, Begun
 from cluster.joining.seat import Seat
 from cluster.process.config import BESIDE, read_config
 from cluster.process.door_config import host_of
@@ -63,6 +63,7 @@ class _Wish:
     treasurers: int
     listen: str
     bind: str
+    offline: tuple[str, ...] = ()
 
     @property
     def says_something(self) -> bool:
@@ -89,6 +90,9 @@ class _Wish:
     help="Where the other devices reach this one, now and later (default: this machine's address).",
 )
 @click.option("--bind", default="", help="Where to listen, if not there: tcp://0.0.0.0:7711 behind a router.")
+@click.option(
+    "--offline", multiple=True, metavar="NAME", help="A device without network will join under this name."
+)
 @phone_options
 @click.option(
     "--kdf-memory", type=int, help="MiB for the passphrase's key derivation (default 256, at least 19)."
@@ -103,6 +107,7 @@ def start(
     treasurers: int | None,
     listen: str,
     bind: str,
+    offline: tuple[str, ...],
     phones: PhoneWish,
     kdf_memory: int | None,
 ) -> None:
@@ -113,7 +118,7 @@ def start(
     """
     network = call.network or "regtest"
     need_terminal()
-    wish = _Wish(set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind)
+    wish = _Wish(set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline)
     _check(network, wish)
     door = phones.config(network)
     place = place_here(call, network)
@@ -135,7 +140,12 @@ def start(
     )
     if door is not None:
         device.let_phones_in(door)
-    if _all_know(invited):
+    _to_the_address(call, device, invited, progress)
+
+
+def _to_the_address(call: Call, device: Device, invited: Invited, progress: Progress) -> None:
+    """The meeting, as far as it is not over, and then the key."""
+    if invited.all_know:
         assert progress.agreed is not None
         read = Seat.again(b"", device.me, profile_of_text, progress.agreed).read
         assert read is not None
@@ -145,8 +155,8 @@ def start(
         device.moved(own_end(invited), read, "client")  # not out into the world and back
     made = finished(call, device, read, proposes=True)
     give_address(call, device, made)
-    forget(place, "node")
-    forget(table, "coordinator")
+    forget(device.place, "node")
+    forget(device.place_of("coordinator"), "coordinator")
 
 
 def _check(network: str, wish: _Wish) -> None:
@@ -155,6 +165,8 @@ def _check(network: str, wish: _Wish) -> None:
         raise ConfigError("mainnet means real money, and this is young: take signet, testnet4 or regtest")
     if wish.wallet and not NAME.fullmatch(wish.wallet):
         raise UsageError("--wallet: a-z, 0-9 and -, starts with a letter or digit, at most 31")
+    if not all(map(NAME.fullmatch, wish.offline)):
+        raise UsageError("--offline: a name is a-z, 0-9 and -, starts with a letter or digit, at most 31")
     if wish.listen:
         check_endpoint(f"tcp://{wish.listen}")
     if wish.bind:
@@ -212,6 +224,7 @@ def _asked(wish: _Wish, before: Invited | None) -> Invited:
         people=people,
         ends_at_ms=_now_ms() + LIFE_MS,
         host=bytes(32),
+        offline=wish.offline or (before.offline if before else ()),
     )
 
 
@@ -249,16 +262,12 @@ def _in_step(invited: Invited, progress: Progress, device: Device) -> tuple[Invi
     return replace(invited, host=device.me.part.identity), progress
 
 
-def _all_know(invited: Invited) -> bool:
-    """Whether every device has written the plan down: the table is not needed any more."""
-    return invited.kept is not None and all(one.kept for one in invited.kept.sitting)
-
-
 def _met(call: Call, device: Device, invited: Invited, progress: Progress) -> Read:
     """The plan that all owners agreed to, once every device has it."""
     invitation = Invitation.read(invited.invitation)
-    wish = Wish(invited.set_up, invited.wallet, invited.threshold)
-    begun = Begun(wish, invited.nodes, invited.people, tuple(map(device.part, BESIDE)), ready_profiles())
+    begun = Begun(
+        invited.wish, invited.nodes, invited.people, tuple(map(device.part, BESIDE)), ready_profiles()
+    )
     with table_process(device.place) as watch, dialled(invitation, own_end(invited)) as line:
         meeting = Meeting.of(call, device, line, progress, watch, begun)
         meeting.sit()
@@ -279,6 +288,10 @@ def _invite(call: Call, place: DataDir, invited: Invited) -> None:
         call.output.talk(qr_text(link))
         if is_loopback(host_of(door.where)):
             call.output.talk("It is of this machine alone. --door HOST:PORT names one that phones reach.\n")
+    if invited.offline:
+        call.output.talk(
+            f"For {', '.join(invited.offline)}, in a second terminal here: assent offline export\n"
+        )
     if invited.people:
         call.output.talk("A treasurer's device joins with --treasurer.\n")
     if "/127.0.0.1:" in f"/{invited.invitation}":

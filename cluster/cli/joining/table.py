@@ -21,7 +21,7 @@ from cluster.cli.joining.ready import ready_profiles
 from cluster.errors import StateError
 from cluster.joining.invitation import Invitation
 from cluster.joining.plan import Plan
-from cluster.joining.planning import Wish, make_plan
+from cluster.joining.planning import make_plan
 from cluster.joining.table import Table, Wanted
 from cluster.process.config import BESIDE, read_config
 from cluster.process.hardening import conceal_process
@@ -120,7 +120,7 @@ def _is_told_to_end() -> bool:
 def _table(node: DataDir, invited: Invited, invitation: Invitation) -> Table:
     beside = tuple(read_public_part(read_file(public_file(node.beside(role)))) for role in BESIDE)
     wanted = Wanted(invited.host, beside, invited.nodes, invited.people, invited.ends_at_ms)
-    wish = Wish(invited.set_up, invited.wallet, invited.threshold)
+    wish = invited.wish
     ready = ready_profiles()
 
     def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:

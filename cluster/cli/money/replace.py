@@ -133,7 +133,8 @@ def _replace(call: Call, what: str, txid: str, wallet: str, speed: tuple[str, in
                 _check_alone(found, old)
                 paid = found.payments.of(old.txid)
                 leaf = "" if paid is None else paid.leaf
-                terms = terms_of(found, rate_of(found, *speed), leaf)
+                offline = paid is not None and found.payments.is_offline(paid)
+                terms = terms_of(found, rate_of(found, *speed), leaf, offline=offline)
                 # A bumped payment is the same payment still.
                 meant = (
                     intention(what, old.txid.hex(), leaf=leaf)
@@ -146,6 +147,8 @@ def _replace(call: Call, what: str, txid: str, wallet: str, speed: tuple[str, in
                     else:
                         draft = send_all(terms, old.coins, terms.wallet.script(terms.change))
                 begun = begin(client, found, meant, _dearer(old, terms, draft), replaces=old.txid)
+                if offline:
+                    found.payments.note_offline(begun)
             settle(client, found, begun, wait_s=wait_s)
 
 

@@ -14,7 +14,7 @@ from cluster.cli.sign import ask
 from cluster.cli.verdicts import Verdicts
 from cluster.devices.asked import same_request
 from cluster.errors import Refused, UsageError, Waiting
-from cluster.holdings.payments import ASKED_FOR_S, Begun, State, leaf_of
+from cluster.holdings.payments import ASKED_FOR_S, TRIP_S, Begun, State, leaf_of
 from cluster.letters.kinds import NO_ID, Request
 from cluster.process.device_line import now
 from cluster.requests.subject import BadRequest, Subject, read_once
@@ -117,9 +117,11 @@ def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wa
         raw = earlier.subject.finalise(earlier.signed)
     else:
         found.payments.move(begun.number, State.ASKED)
+        offline, timeout_s = found.payments.is_offline(begun), max(_LEAST_ASKED_S, int(wait_s))
         try:
             with _sense_made():
-                view, verdicts = ask(client, subject, earlier, max(_LEAST_ASKED_S, int(wait_s)), ASKED_FOR_S)
+                life_s = TRIP_S if offline else ASKED_FOR_S
+                view, verdicts = ask(client, subject, earlier, timeout_s, life_s, offline=offline)
         except Refused as refused:
             found.payments.move(begun.number, State.FAILED, str(refused))
             raise

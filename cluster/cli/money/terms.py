@@ -31,8 +31,11 @@ def check_dust(paid: Sequence[Payment]) -> None:
             )
 
 
-def terms_of(found: Purse, rate_kvb: int, leaf: str = "") -> Terms:
-    """At this rate, with change to the next address; ChainError without a line: the coins may be gone."""
+def terms_of(found: Purse, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
+    """At this rate, with change to the next address; ChainError without a line: the coins may be gone.
+
+    For an `offline` device it is locked until the newest block: that device counts blocks by lock times.
+    """
     found.online()
     public = found.known.wallet.public
     try:
@@ -40,7 +43,8 @@ def terms_of(found: Purse, rate_kvb: int, leaf: str = "") -> Terms:
     except KeyError:
         names = ", ".join(one.name for one in public.recovery_leaves) or "none"
         raise UsageError(f"--leaf {leaf}: the wallet's recovery leaves: {names}") from None
-    return Terms(public, rate_kvb, WalletPath(CHANGE, found.next_change()), named)
+    locktime = found.tip.height if offline and found.tip is not None else 0
+    return Terms(public, rate_kvb, WalletPath(CHANGE, found.next_change()), named, locktime)
 
 
 def rate_of(found: Purse, fee: str, within: int) -> int:

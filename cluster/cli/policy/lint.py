@@ -6,6 +6,7 @@ import textwrap
 import time
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -88,6 +89,9 @@ def _survey(profiles: dict[str, Profile], threshold: int, stolen: Sequence[str] 
 @click.option(
     "--roster", "roster_file", type=click.Path(path_type=Path), help="The roster file: are all names in it?"
 )
+@click.option(
+    "--offline", is_flag=True, help="The last of FILES is for a device without network, and so without clock."
+)
 def lint(
     call: Call,
     *,
@@ -96,6 +100,7 @@ def lint(
     roles: str,
     base: Path | None,
     roster_file: Path | None,
+    offline: bool,
 ) -> None:
     """Say what is odd in profiles, and how to mend it; several FILES are looked at together, too.
 
@@ -112,7 +117,10 @@ def lint(
     wallet = _wallet(profiles[0], members, threshold)
     names = None if roster_file is None else _names(roster_file)
     known = Known(wallet, names, time.time_ns() // 1_000_000, MAX_REQUEST_LIFE_MS)
-    found = [(str(file), look(profile, known)) for file, profile in zip(files, profiles, strict=True)]
+    found = [
+        (str(file), look(profile, replace(known, is_offline=offline and file == files[-1])))
+        for file, profile in zip(files, profiles, strict=True)
+    ]
     if 1 < len(named) == len(members) and len(members) <= MAX_NODES:
         found.append(("set", lint_set(named, _survey(named, threshold))))
     elif len(members) > MAX_NODES:

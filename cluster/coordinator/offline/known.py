@@ -1,0 +1,65 @@
+"""What a coordinator remembers of offline nodes: which they are, their pools, and how much of those it gave out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cluster.letters.codec import Letter, stored_letter
+from cluster.letters.kinds import SignedLetter
+from cluster.letters.offline import Pool
+from cluster.machine.turn import Turn
+from cluster.records.chain import Body
+from cluster.records.offline import OfflineHeard, PoolDrawn, PoolKept
+
+
+@dataclass(slots=True)
+class Stock:
+    """One pool. The count only spares trips: its maker alone sees to it that no nonce serves twice."""
+
+    signed: SignedLetter
+    pool: Pool
+    drawn: int = 0
+
+    @property
+    def left(self) -> int:
+        """How many nonces stand in no bundle yet."""
+        return len(self.pool.pubnonces) - self.drawn
+
+
+class Known:
+    """The offline nodes, and their pools by wallet and node."""
+
+    def __init__(self) -> None:
+        self.nodes: set[bytes] = set()
+        self.stocks: dict[tuple[bytes, bytes], Stock] = {}
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Change by one record: as it is written, and again when a restart reads it."""
+        match entry:
+            case OfflineHeard(node=node):
+                self.nodes.add(node)
+            case PoolKept(pool=signed):
+                letter = stored_letter(signed)
+                assert isinstance(letter.body, Pool)
+                self.stocks[wallet_id, letter.header.sender] = Stock(signed, letter.body)
+            case PoolDrawn(node=node, drawn=drawn):
+                self.stocks[wallet_id, node].drawn = drawn
+            case _:
+                pass
+
+    def heard(self, node: bytes, turn: Turn) -> None:
+        """An answer of this node was handed in."""
+        if node not in self.nodes:
+            turn.note(OfflineHeard(turn.now.wall_ms, node))
+
+    def take(self, letter: Letter, pool: Pool, turn: Turn) -> None:
+        """Keep a pool unless it, or a newer one, is here."""
+        old = self.stocks.get((letter.header.wallet_id, letter.header.sender))
+        if old is None or old.pool.place < pool.place:
+            turn.note(PoolKept(turn.now.wall_ms, letter.signed), letter.header.wallet_id)
+
+    def draw(self, wallet_id: bytes, node: bytes, count: int, turn: Turn) -> int:
+        """The number of the first of so many nonces, which no other session gets."""
+        first = self.stocks[wallet_id, node].drawn
+        turn.note(PoolDrawn(turn.now.wall_ms, node, first + count), wallet_id)
+        return first

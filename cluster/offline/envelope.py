@@ -1,0 +1,69 @@
+"""A bundle as it crosses the gap: `assent-bundle` | version (1) | what it is (1) | content | checksum (4).
+
+The checksum only tells damage from forgery: what counts in the content is signed, or covered by compared words.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+
+from msgspec import Struct
+
+from cluster.errors import UsageError
+from cluster.forms.limits import MAGIC
+from cluster.letters.codec import decode, encode
+from cluster.letters.types import Bytes32, SignedLetter
+
+BUNDLE_VERSION = 1
+_CHECK_BYTES = 4
+
+
+class There(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A Bundle, on its way to an offline node."""
+
+    bundle: SignedLetter
+
+
+class Back(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """Its BundleAnswer."""
+
+    answer: SignedLetter
+
+
+class TableSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What the table of a meeting answers to a device that joins (`cluster.joining.letters.Heard`)."""
+
+    meeting: Bytes32
+    heard: bytes
+
+
+class SeatSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What that device says to the table."""
+
+    said: bytes
+
+
+Content = There | Back | TableSays | SeatSays
+_KINDS: tuple[type[Content], ...] = (There, Back, TableSays, SeatSays)
+
+
+def wrap(content: Content) -> bytes:
+    """The bytes of a file, or of a series of QR codes."""
+    body = MAGIC + bytes([BUNDLE_VERSION, _KINDS.index(type(content))]) + encode(content)
+    return body + sha256(body).digest()[:_CHECK_BYTES]
+
+
+def unwrap(data: bytes) -> Content:
+    """What they hold; UsageError in one sentence."""
+    body, check = data[:-_CHECK_BYTES], data[-_CHECK_BYTES:]
+    if not data.startswith(MAGIC):
+        raise UsageError("this is not a bundle: `assent offline export` makes one")
+    if len(body) < len(MAGIC) + 2 or sha256(body).digest()[:_CHECK_BYTES] != check:
+        raise UsageError("this bundle is damaged or cut short: carry it over again")
+    version, kind = body[len(MAGIC) : len(MAGIC) + 2]
+    if version != BUNDLE_VERSION or kind >= len(_KINDS):
+        raise UsageError("this bundle is of a newer version of Assent: install that one here")
+    try:
+        return decode(body[len(MAGIC) + 2 :], _KINDS[kind])
+    except ValueError:
+        raise UsageError("this bundle was altered: export it again") from None

@@ -1,0 +1,62 @@
+"""What a node without network cannot judge: it has no clock that it can trust, and sees no chain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from policy.judging.condition import CHAIN
+from policy.judging.conditions import CONDITIONS
+from policy.judging.registry import RULES
+from policy.linting.remarks import Remark
+from policy.profile.actions import Action
+from policy.profile.profile import Clause, Profile
+from policy.profile.setting import MIN_BLOCKS
+from policy.profile.windows import Lifetime, Velocity
+
+_BY_THE_CLOCK = frozenset({"days", "hours", "before", "since", "listed_for"})
+_ELSEWHERE = "leave it to the nodes that are online"
+_LIFETIME = "write `window: lifetime`, or `pace: {min_blocks: 144}`"
+
+
+def offline(profile: Profile) -> Iterator[Remark]:
+    """An error for each rule that needs a clock or the chain, also in the profile's base."""
+    for rule in profile.velocity or ():
+        if rule.window != Lifetime():
+            yield _lacks("clock", rule.line, "limits.velocity", _LIFETIME)
+    for setting in (setting for tag in RULES if tag.source == CHAIN for setting in tag.settings):
+        if setting is not MIN_BLOCKS and profile.value(setting) is not None:
+            yield _lacks("chain", profile.line(setting), setting.key)
+    for deny in profile.deny:
+        yield from _clauses(f"deny.{deny.name}", *deny.clauses, *deny.unless)
+    for tier in profile.tiers:
+        yield from _clauses(f"tiers.{tier.name}", *tier.clauses, *tier.unless, *tier.limits)
+        yield from _action(f"tiers.{tier.name}", tier.then, tier.line)
+    if profile.rescue is not None:
+        yield from _action("rescue", profile.rescue.then, profile.rescue.line)
+    if profile.intents is not None:
+        yield _lacks("clock", profile.intents.line, "intents")
+    if profile.base is not None:
+        yield from (Remark.error(0, f"base: {one.path}", one.text, one.mend) for one in offline(profile.base))
+
+
+def _clauses(path: str, *clauses: Clause) -> Iterator[Remark]:
+    for clause in clauses:
+        if isinstance(clause.value, Velocity) and clause.value.window != Lifetime():
+            yield _lacks("clock", clause.line, f"{path}.{clause.key}", _LIFETIME)
+        elif clause.key in _BY_THE_CLOCK:
+            yield _lacks("clock", clause.line, f"{path}.{clause.key}")
+        elif CONDITIONS[clause.key].source == CHAIN:
+            yield _lacks("chain", clause.line, f"{path}.{clause.key}")
+
+
+def _action(path: str, action: Action, line: int) -> Iterator[Remark]:
+    timed = {
+        "wait": action.wait is not None,
+        "grant": action.grant,
+        "ask.within": action.ask is not None and action.ask.within_ms is not None,
+    }
+    yield from (_lacks("clock", line, f"{path}.then.{word}") for word, is_there in timed.items() if is_there)
+
+
+def _lacks(source: str, line: int, path: str, mend: str = _ELSEWHERE) -> Remark:
+    return Remark.error(line, path, f"needs a {source}, and an offline node has none that it can trust", mend)
