@@ -39,6 +39,7 @@ from cluster.letters.kinds import (
     Request,
     SignedLetter,
 )
+from cluster.letters.offline import BundleAsk
 from cluster.machine.step import Outgoing
 from cluster.node.owner_words import Answer, Freeze
 from cluster.requests.drills import copy_digest
@@ -48,6 +49,8 @@ from cluster.wallets.wallet import Wallet
 
 SLOW_S = 2.0
 RARE = {Kind.GONE, Kind.BUSY, Kind.WITHDRAW, Kind.INTENT, Kind.KEYGEN_FAULT, Kind.KEYGEN_INVESTIGATION}
+BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
+"""These never travel by themselves: tests/cluster/offline/test_bad_bundles.py alters them."""
 INNER = (
     Kind.REQUEST,
     Kind.KEYGEN_REQUEST,
@@ -100,6 +103,7 @@ class Stage:
         self.sign_with_an_outsider()
         self.change_policies()
         self.try_out(wallet)
+        self.export()
         self.drill_and_freeze(wallet)
         self.charter = encode(self.world.propose(self.world.charter(1, "other")).charter)
         self.world.run(ms=4_000)
@@ -160,6 +164,13 @@ class Stage:
         search, step = world.client.look_for_swaps(wallet, world.now, world.entropy())
         world.perform("client", step)
         assert world.run(lambda: not search.waiting)
+
+    def export(self) -> None:
+        """A bundle, as if the last node were offline."""
+        world = self.world
+        ask = BundleAsk((world.seats["node2"].identity.public,))
+        world.perform("client", world.client.carry(ask, world.now, world.entropy()))
+        assert world.run(lambda: world.client.courier.is_done)
 
     def drill_and_freeze(self, wallet: Wallet) -> None:
         """A drill of one wallet, and a freeze of the other at every node."""
@@ -246,7 +257,7 @@ def changed(data: st.DataObject, body: Any) -> Any:
 
 
 def test_every_kind_of_letter_is_on_the_stage(stage: Stage) -> None:
-    assert set(stage.sent) >= set(KINDS) - RARE
+    assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND
 
 
 @pytest.mark.parametrize("letter", NASTY, ids=lambda letter: letter[:6].hex() or "empty")

@@ -1,0 +1,153 @@
+"""Keys, policies, drills and rescues of a device without network."""
+
+from contextlib import suppress
+
+import pytest
+from msgspec.structs import replace
+from worlds.policed import FRIENDS
+from worlds.rescuing import Rescue, RescueWorld
+from worlds.safe import DAY_MS, PowerCut, SafeWorld
+from worlds.spends import RESCUE, sweep
+
+from cluster.cli.commands import run
+from cluster.letters.codec import stored_letter
+from cluster.letters.offline import BundleAsk, Outcome
+from cluster.node.owner_words import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
+from cluster.offline.envelope import There, unwrap, wrap
+from cluster.requests.drills import proves_alone
+
+SMALL = FRIENDS.replace("sent: unlimited", "sent: 10_000sat") + "change: {nodes: [role0], cooldown: 48h}\n"
+LARGE = SMALL.replace("10_000sat", "50_000sat")
+
+
+@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+@pytest.mark.parametrize("writes", range(6))
+def test_a_key_by_files_interrupted_at_every_step(scheme, writes):
+    """Each visit loses power once, each file is given twice, and all machines restart while it is carried."""
+    world = SafeWorld(scheme=scheme)
+    view, keeper = world.propose(world.charter()), world.keepers["node2"]
+    for _ in range(3):
+        world.online_owners(view.charter)
+        assert world.errand(BundleAsk()).nodes == (world.key("node2"),), "who is awaited"
+        bundle, keeper.writes_left = world.export(), writes
+        with suppress(PowerCut):
+            world.visit(bundle)
+        keeper.writes_left = -1
+        answer = world.visit(bundle)
+        for name in (*world.online, "coord"):
+            world.restart(name)
+        world.later(3_600_000)
+        for _ in range(2):
+            assert world.hand_in(answer).outcome is Outcome.TAKEN
+    assert world.run(lambda: view.wallet is not None)
+    assert world.visit(world.export()) is None
+    [there] = keeper.visit.node.keygen.wallets.values()
+    assert there.may_receive and there.acknowledgement == view.wallet.acknowledgement
+
+
+def test_its_owner_may_decline_a_wallet():
+    world = SafeWorld()
+    view, world.keepers["node2"].yes = world.propose(world.charter()), False
+    world.online_owners(view.charter)
+    world.trip()
+    assert world.run(lambda: view.codes == ("keygen-declined",))
+
+
+def pays(world):
+    world.switch_off("node1")
+    outcome = world.trip(world.asks(label=world.entropy().hex()), "node2").outcome
+    world.restart("node1")
+    world.later(0)
+    return outcome is Outcome.FINAL
+
+
+def test_a_tighter_policy_holds_at_once():
+    world = SafeWorld(safe=LARGE).with_wallet()
+    assert pays(world)
+    assert world.trip(policy=PolicyProposed(SMALL)) is None
+    assert not pays(world)
+
+
+@pytest.mark.parametrize("lacks", ["", "time", "consent", "witness", "no veto"])
+def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
+    world = SafeWorld(safe=SMALL).with_wallet()
+    answer = world.visit(world.export(), policy=PolicyProposed(LARGE))
+    world.later(3 * DAY_MS)  # what nobody has heard of does not wait
+    world.hand_in(answer)
+    world.run(ms=100)
+    [change] = world.node("node0").policies.heard.heard
+    for yes in {"consent": [], "no veto": [True, False]}.get(lacks, [True]):
+        world.answer("node0", Answer(change, yes))
+    world.later(2 * DAY_MS - (600_000 if lacks == "time" else 0))
+    world.switch_off(*["node1"] * (lacks == "witness"))
+    world.trip(None, "node2")
+    assert pays(world) == (not lacks), world.keepers["node2"].screen
+
+
+def test_it_consents_to_another_node_s_change():
+    world = SafeWorld(policy=SMALL.replace("role0", "role2")).with_wallet()
+    world.answer("node0", ClockConfirmed())
+    world.propose_policy("node0", LARGE)
+    world.later(3 * DAY_MS)
+    changes = world.node("node0").policies.own
+    assert changes.pending
+    world.trip()
+    assert world.run(lambda: [one.code for one in changes.ended.values()] == ["in-force"])
+
+
+@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+def test_a_drill_needs_no_other_node_and_proves_this_share_now(scheme):
+    world = SafeWorld(scheme=scheme).with_wallet()
+    world.switch_off(*world.online)
+    nonce = world.entropy()
+    [drilled] = stored_letter(unwrap(world.visit(world.export(drill=nonce))).answer).body.drilled
+    assert proves_alone(world.wallet, 2, nonce, drilled)
+    assert not proves_alone(world.wallet, 2, world.entropy(), drilled)
+    assert not proves_alone(world.wallet, 1, nonce, drilled)
+    assert not proves_alone(world.wallet, 2, nonce, replace(drilled, psig=nonce))
+
+
+def test_a_rescue_with_one_node_and_the_safe_and_no_coordinator():
+    class Left(SafeWorld, RescueWorld):
+        pass
+
+    policy = SMALL + f'rescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
+    world = Left(policy=policy, safe=policy).with_wallet()
+    world.switch_off("coord", "client", "node1")
+    world.open("node0", "node0")
+    world.answer("node0", QuarantineEnded())
+    rescue, node = Rescue(world, world.wallet, sweep(world.wallet, RESCUE)), world.node("node0")
+    rescue.greet("node0")
+    rescue.answer("node0")
+
+    def errand(ask):
+        step = node.carry(ask, world.now, world.entropy())
+        world.perform("node0", step)
+        rescue.hear("node0", step)
+        return node.courier.told
+
+    told = errand(BundleAsk((world.key("node2"),), rescue.subject.request_id.hex()))
+    errand(BundleAsk(answer=unwrap(world.visit(wrap(There(told.bundle)))).answer))
+    assert rescue.state == "final"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "errors"),
+    [
+        ("velocity: unlimited", "velocity: [{window: lifetime, sum: 1btc}]\n  pace: {min_blocks: 144}", 0),
+        ("velocity: unlimited", "velocity: [{window: 24h, sum: 1btc}]", 1),
+        ("sent: unlimited", "sent: unlimited, keep: 1btc", 1),
+        ("then: approve", "then: {ask: {within: 1h}}", 1),
+        ("then: approve", "then: {wait: {delay: 1h}}", 1),
+        ("then: approve", "then: grant", 1),
+        ("{pays_only", "{listed_for: 7d, pays_only", 1),
+        ("{pays_only", "{confirmations: 3, pays_only", 1),
+        ("{pays_only", "{velocity: {window: 7d, count: 4}, pays_only", 1),
+    ],
+)
+def test_lint_refuses_rules_that_need_a_clock(tmp_path, capsys, old, new, errors):
+    file = tmp_path / "safe.yaml"
+    file.write_text(FRIENDS.replace(old, new))
+    assert run(["policy", "lint", str(file)]) == 0
+    assert run(["policy", "lint", "--offline", "--json", str(file)]) == 3 * errors
+    assert capsys.readouterr().out.count("an offline node has none") == errors

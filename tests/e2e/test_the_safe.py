@@ -1,0 +1,137 @@
+"""From nothing to a mined payment with a device whose every command runs where there is no network."""
+
+import json
+import shutil
+import subprocess
+
+import pytest
+from e2e.joined import FRIEND, QUICK, Devices, root_of
+from e2e.terminals import PROGRAM, Terminal
+from e2e.tour import free_port
+
+pytestmark = pytest.mark.slow
+
+CUT_OFF = [shutil.which("unshare") or "false", "--map-root-user", "--net"]
+FALSE_CLOCK = "import time; time.time_ns = lambda: 10**9; time.time = lambda: 1.0; "
+
+
+class Safe:
+    """The offline device, whose clock says 1970, and the stick that goes to and fro."""
+
+    def __init__(self, devices):
+        self.devices, self.owner = devices, devices.people["offline"]
+        self.there, self.back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
+
+    def gives(self, *words, unlocks=True):
+        program = [*CUT_OFF, PROGRAM[0], "-c", FALSE_CLOCK + "from cluster.cli import main; main()"]
+        at = self.devices.typed["offline"] = Terminal("offline", *words, env=self.owner.env, program=program)
+        if unlocks:
+            at.answer("Passphrase: ", "the passphrase of offline")
+        return at
+
+    def reads(self, command, *more, unlocks=True):
+        return self.gives(command, self.there, "--out", self.back, *more, unlocks=unlocks)
+
+    def export(self, *more, at="home"):
+        done = self.devices.run(at, "offline", "export", *more, "--out", self.there, "--json")
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def hand_in(self, at="home"):
+        """Exit code 5 says that another device is awaited, and that the same answer may be given again."""
+        for _ in range(10):
+            done = self.devices.run(at, "offline", "import", self.back, "--out", self.there, "--json")
+            if done.returncode != 5:
+                break
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def step(self, at, says):
+        at.see(says)
+        assert at.end() == 0, at.screen
+        self.hand_in()
+
+
+@pytest.fixture
+def safe(tmp_path):
+    if subprocess.run([*CUT_OFF, "true"], capture_output=True, check=False).returncode:
+        pytest.skip("this system makes no network namespace")
+    devices = Devices(tmp_path)
+    try:
+        yield Safe(devices)
+    finally:
+        devices.close()
+
+
+def joins(safe):
+    devices = safe.devices
+    devices.start("--offline", "offline")
+    safe.export()
+    at = safe.reads("join", *QUICK, unlocks=False)
+    at.answer("called.*: ", "")
+    safe.owner.sets_up(at)
+    devices.join("phone")
+    safe.step(at, "step 1 of 4")
+    safe.step(safe.reads("join"), "step 2 of 4")
+    at = safe.reads("join")
+    at.see("only on this one")
+    at.kill()
+    safe.export()
+    at = safe.reads("join")
+    devices.compare()
+    safe.step(at, "step 3 of 4")
+    for says in ("step 4 of 4", "step 1 of 3", "step 2 of 3", "step 3 of 3"):
+        safe.step(safe.reads("join"), says)
+    safe.reads("join")
+    [address] = devices.addresses()
+    return address
+
+
+def pays(safe):
+    devices, home = safe.devices, safe.devices.people["home"]
+    chain = devices.typed["chain"] = home.gives("regtest", "--port", str(free_port()))
+    chain.see("in another terminal")
+    at = devices.begin("home", "pay", FRIEND, "0.5btc", "--fee", "2sat/vB", "--offline")
+    at.answer("Passphrase: ", "the passphrase of home")
+    request = at.see(r"assent offline export (\w{16})")[1]
+    assert at.end() == 5
+    at = devices.begin("home", "approve", request, "--yes")
+    at.answer("Passphrase: ", "the passphrase of home")
+    assert at.end() == 0, at.screen
+    exported = safe.export(request, at="phone")
+    at = safe.reads("sign")
+    at.see(f"pay 50_000_000sat to {FRIEND}(?s:.*)approved by: home\n  match words: {exported['match_words']}")
+    for typed in ("0.05", "0.5"):
+        at.answer("The amount: ", typed)
+    for typed in (FRIEND[-5:], FRIEND[-7:-1], FRIEND[-6:]):
+        at.answer("characters of the address: ", typed)
+    assert at.end() == 0, at.screen
+    at = devices.begin("home", "offline", "import", safe.back)
+    at.answer("Passphrase: ", "the passphrase of home")
+    txid = at.see(r"sent: (\w{64})")[1]
+    assert at.end() == 0, at.screen
+    chain.see(txid)
+    assert safe.hand_in("phone")["txid"] == txid
+
+
+def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
+    address = joins(safe)
+    assert [safe.gives("address", one).end() for one in (address, FRIEND)] == [0, 4]
+    pays(safe)
+    safe.export("--drill", at="phone")
+    at = safe.reads("sign", "--pool", "8")
+    at.see("8 of 8 left")
+    assert at.end() == 0, at.screen
+    assert safe.hand_in("phone")["drill"] == {"savings": True}
+    devices = safe.devices
+    copy = str(devices.root / "copy.json")
+    assert safe.gives("backup", copy).end() == 0
+    assert devices.run("phone", "backup", "check", copy).returncode == 0
+    for name in ("home", "phone"):
+        devices.run(name, "stop")
+    places = [root_of(devices, name) for name in devices.names] + [
+        root_of(devices, "home").beside("coordinator")
+    ]
+    audited = devices.run("home", "audit", *(str(place.path) for place in places))
+    assert "policies allow: holds (2 spends signed)" in audited.stdout
+    assert audited.returncode == 3, "no rule is broken (8), and without transcripts not all is proven"
