@@ -18,6 +18,7 @@ PARTS = (
     "machines",
     "process",
     "cluster",
+    "release",
     "flood",
     "growth",
     "wallet",

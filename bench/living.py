@@ -127,3 +127,12 @@ def living(root: Path) -> Iterator[Asker]:
             assert wallet is not None  # keygen ended
             with ClientLine(party, keys, book) as line:
                 yield Asker(line, wallet, cluster)
+    audited(cluster)
+
+
+def audited(cluster: LocalCluster) -> None:
+    """No figure counts unless the records of its run break no rule; without transcripts not all can be proven."""
+    places = [str(cluster.datadir(name) / "regtest") for name in (COORDINATOR, *cluster.nodes)]
+    done = cluster.run(CLIENT, "audit", *places, timeout_s=900)
+    if done.code not in {0, 3} or "error" in done.facts:
+        raise RuntimeError(f"the audit of this run failed: {done.talk}")

@@ -1,0 +1,71 @@
+"""Today's cluster against that of an earlier commit: both live side by side, and sign by turns.
+
+`ASSENT_BENCH_AGAINST` names the commit (default: the first release), which gets an environment of its own in the cache.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+
+from bench.table import Table
+
+ROOT = Path(__file__).resolve().parents[1]
+TURNS = 15
+
+ROWS = (
+    ("1 input: CPU of all processes, ms", (1, 1, 30), "cpu_ms"),
+    ("1 input: p50, ms", (1, 1, 30), "p50_ms"),
+    ("16 in flight: signed/s", (1, 16, 64), "rate"),
+    ("100 inputs: p50, ms", (100, 1, 3), "p50_ms"),
+    ("100 inputs: CPU of all processes, ms", (100, 1, 3), "cpu_ms"),
+)
+"""What is shown; its inputs, requests in flight, and requests a turn; and what `bench/rival.py` calls it."""
+
+
+def checked_out(commit: str) -> Path:
+    """That commit's tree, with its environment."""
+    whole = subprocess.check_output(["git", "rev-parse", commit], cwd=ROOT, text=True).strip()
+    tree = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "releases" / whole
+    if not tree.exists():
+        subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, tree], check=True)
+    subprocess.run(["git", "checkout", "--quiet", whole], cwd=tree, check=True)
+    subprocess.run(["make", "--silent", "env"], cwd=tree, check=True)
+    return tree
+
+
+def begun(tree: Path) -> subprocess.Popen[str]:
+    words = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py"]
+    env = {**os.environ, "PYTHONPATH": str(tree), "PYTHONDONTWRITEBYTECODE": ""}
+    return subprocess.Popen(words, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+
+def turn(rival: subprocess.Popen[str], load: tuple[int, int, int]) -> dict[str, float]:
+    print(*load, file=rival.stdin, flush=True)
+    return json.loads(rival.stdout.readline())
+
+
+def tables() -> Iterator[Table]:
+    """One row a figure."""
+    commit, seen = os.environ.get("ASSENT_BENCH_AGAINST", "b1f5fbc"), {}
+    with ExitStack() as stack:
+        rivals = [stack.enter_context(begun(tree)) for tree in (checked_out(commit), ROOT)]
+        for load in dict.fromkeys(load for _, load, _ in ROWS):
+            seen[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
+    if any(rival.returncode for rival in rivals):
+        raise RuntimeError("a cluster did not end well")
+    rows = []
+    for name, load, key in ROWS:
+        pairs = [(then[key], today[key]) for then, today in seen[load]]
+        rows.append((name, *map(median, zip(*pairs, strict=True)), median(new / old for old, new in pairs)))
+    yield Table(
+        name="release",
+        title=f"A whole 2-of-3 cluster against {commit} (medians of {TURNS} turns)",
+        columns=("figure", "then", "today", "ratio"),
+        rows=tuple(rows),
+    )
