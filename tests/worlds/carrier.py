@@ -1,5 +1,7 @@
 """The smallest command that carries: it takes a bundle, may ask a question, and gives the bundle on."""
 
+import random
+import signal
 import sys
 
 import click
@@ -8,6 +10,10 @@ from cluster.cli.call import common
 from cluster.cli.offline.carrying import give, giving_options, take, taking_options
 from cluster.cli.output import Output, report_error
 from cluster.errors import ClusterError
+
+
+def bundle_of(size, seed=0):
+    return b"assent-bundle" + random.Random(seed).randbytes(size - 13)
 
 
 @click.command()
@@ -34,4 +40,5 @@ def run(*words):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a job in the background ignores it
     sys.exit(run(*sys.argv[1:]))
