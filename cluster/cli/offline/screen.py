@@ -118,6 +118,10 @@ def _keyboard() -> Iterator[int]:
 @contextmanager
 def own_screen() -> Iterator[None]:
     """An empty screen without a cursor; afterwards the old one is back, where the terminal can keep it."""
+    if os.environ.get("TERM") == "linux":  # the console cannot, and words to compare may stand on it
+        with _keyboard() as keys:
+            _write("Press a key to go on; the screen will be cleared.\n")
+            os.read(keys, 1)
     _write("\x1b[?1049h\x1b[?25l")
     try:
         yield

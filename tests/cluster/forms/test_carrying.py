@@ -28,6 +28,7 @@ ANSWER = Path("answer.bundle")
 @pytest.fixture(autouse=True)
 def _desk(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("TERM", "xterm")
     Path("in").write_bytes(BUNDLE)
 
 
@@ -223,6 +224,16 @@ def test_the_animation_follows_the_size_and_ends_cleanly_when_interrupted():
         terminal.process.send_signal(signal.SIGINT)
         terminal.until("\x1b[?25h")
         assert terminal.end() == 130
+
+
+def test_a_console_that_cannot_bring_its_text_back_asks_first(monkeypatch):
+    monkeypatch.setenv("TERM", "linux")
+    with Terminal("in", "--qr") as terminal:
+        assert "\x1b" not in terminal.until("will be cleared")
+        terminal.type(" ")
+        terminal.until("2 of 14.")
+        terminal.type(" ")
+        assert terminal.end() == 0
 
 
 def test_nothing_of_a_paste_answers_the_next_question():
