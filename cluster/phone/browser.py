@@ -8,7 +8,7 @@ import os
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.machine.step import Now
@@ -16,6 +16,9 @@ from cluster.phone.phone import Phone
 from cluster.phone.selfcheck import check_answers
 from cluster.records.chain import Record
 from taproot import require_c_backend
+
+if TYPE_CHECKING:
+    from cluster.phone.carrying import Carrying
 
 __all__ = ["READY", "BrowserPhone", "BrowserWorld"]
 
@@ -143,10 +146,28 @@ class BrowserPhone:
             "ask": lambda: phone.ask(given["request"], secret),
             "move": lambda: phone.move(given["link"], proof),
             "lock": phone.lock,
+            **trip_acts(lambda: phone.carrying, given),
         }
         if name not in acts:
             raise UsageError(f"this release of the app does not know {name}")
         return await acts[name]()
+
+
+def trip_acts(
+    carrying: Callable[[], Carrying], given: dict[str, Any]
+) -> dict[str, Callable[[], Awaitable[dict[str, object]]]]:
+    """The acts of a trip to an offline device; only such an act calls `carrying`."""
+    request = given.get("request", "")
+    return {
+        "export": lambda: carrying().export(request, given["to"]),
+        "trip": lambda: carrying().trip(request),
+        "frame": lambda: carrying().frame(request, given["form"], given["version"], given["step"]),
+        "take": lambda: carrying().take(
+            request, bytes.fromhex(given["data"]), is_first=given["first"], is_all=given["all"]
+        ),
+        "hand-in": lambda: carrying().hand_in(request),
+        "forget": lambda: carrying().forget(request),
+    }
 
 
 def _hex(value: object) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -29,11 +30,14 @@ from cluster.phone.parcel import Parcel, packed, read_parcel, unpacked
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
-from cluster.phone.world import Journal, World, called
+from cluster.phone.world import TRIP, Journal, World, called
 from cluster.records.chain import NO_WALLET, Record
 from cluster.records.journal import RosterKept, note, read
 from cluster.roster.roster import NAME, Roster
 from cluster.settings.files import profile_of_texts
+
+if TYPE_CHECKING:
+    from cluster.phone.carrying import Carrying
 
 __all__ = ["Phone"]
 
@@ -55,6 +59,7 @@ class Phone:
         self._running: PhoneNode | PhonePerson | None = None
         self._meeting: Meeting | None = None
         self._paying: Paying | None = None
+        self._carrying: Carrying | None = None
         self._proven = world.now()
         self._left = b""
 
@@ -73,6 +78,11 @@ class Phone:
             "network": device.network,
             "passkey": device.passkey,
             "door": device.door,
+            "trips": [
+                name.removeprefix(TRIP)
+                for name, kept in self.journal.things.items()
+                if kept and name.startswith(TRIP)
+            ],
         }
 
     async def look(self, link: str) -> Facts:
@@ -218,6 +228,18 @@ class Phone:
             raise AuthenticationError("this phone is locked")
         return self._paying
 
+    @property
+    def carrying(self) -> Carrying:
+        """Its trips to an offline device."""
+        from cluster.phone.carrying import Carrying
+
+        running = self._need_running()
+        if not isinstance(running, PhoneNode):
+            raise UsageError("a person's device carries no bundles")
+        if self._carrying is None:
+            self._carrying = Carrying(running, self.journal, self._world)
+        return self._carrying
+
     async def pay(self, spend_id: str, secret: bytes) -> Facts:
         """The owner's yes to the draft that was shown."""
         return await self.paying.pay(spend_id, self._unsealed(secret))
@@ -254,7 +276,7 @@ class Phone:
         """Forget everything that was unsealed; the page then ends this whole process."""
         if self._running is not None:
             await self._running.take_back()
-        self._running = self._paying = None
+        self._running = self._paying = self._carrying = None
         self._world.tell("locked", {})
         return {}
 

@@ -10,7 +10,10 @@ from cluster.joining.door import DONE
 from cluster.machine.step import Now
 from cluster.records.chain import Record
 
-__all__ = ["Journal", "World", "called"]
+__all__ = ["TRIP", "Journal", "World", "called"]
+
+TRIP = "trip/"
+"""Before a request's id: where the journal has what is carried to an offline device, and back."""
 
 
 class World(Protocol):

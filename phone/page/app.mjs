@@ -6,6 +6,7 @@ import { Phone } from "./phone.mjs";
 import { installed } from "./release.mjs";
 import { alone } from "./tabs.mjs";
 import { backup } from "./views/backup.mjs";
+import { bring, carried, codes, whither } from "./views/carry.mjs";
 import { change, policy } from "./views/policy.mjs";
 import { devices } from "./views/devices.mjs";
 import { frozen, safety } from "./views/safety.mjs";
@@ -25,8 +26,8 @@ import { signed } from "./views/signed.mjs";
 import { tab } from "./views/tab.mjs";
 
 const VIEWS = {
-  backup, change, devices, frozen, home, join, limits, locked, money, moved, outcome, pay, payment, policy, proposal,
-  receive, recover, review, safety, signed,
+  backup, bring, carried, change, codes, devices, frozen, home, join, limits, locked, money, moved, outcome, pay,
+  payment, policy, proposal, receive, recover, review, safety, signed, whither,
 };
 
 class App {
@@ -103,6 +104,7 @@ class App {
     this.phone.addEventListener("line", ({ detail }) => {
       line(detail.up);
       if (detail.up) this.chores.anew();
+      if (detail.up && this.state?.trips?.length) this.refresh();
     });
     this.phone.addEventListener("step", () => this.refresh());
     this.phone.addEventListener("locked", () => this.lock());

@@ -62,6 +62,10 @@ export const field = (id, label, hint, props) =>
     el("input", { id, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-describedby": `${id}-hint`, ...props }),
     el("small", { id: `${id}-hint` }, hint));
 
+export const choice = (id, label, options, chosen) =>
+  el("div", { class: "field" }, el("label", { for: id }, label),
+    el("select", { id }, options.map(([value, text]) => el("option", { value, selected: value === chosen }, text))));
+
 export const card = (...children) => el("section", { class: "card" }, ...children);
 
 // Names and values; a row whose value is nothing is left out.
@@ -120,13 +124,14 @@ function kept(main) {
 }
 
 // One view: a heading that is read out first, what there is to know, and the acts, always within reach of the thumb.
-export function show({ name, title, lead, back, body = [], acts = [], small, isNews }) {
+export function show({ name, title, lead, back, body = [], acts = [], below, small, isNews }) {
   const head = el("h1", { tabindex: "-1" }, title);
   const view = [
     head,
     lead && el("p", { class: "lead" }, lead),
     ...body,
     el("div", { class: small ? "acts small" : "acts" }, el("p", { class: "fault", role: "alert" }), ...acts),
+    below, // a rare act, which the keyboard reaches after the answers
   ];
   const main = document.querySelector("main");
   const isNew = document.body.dataset.view !== name;

@@ -1,26 +1,31 @@
 // The camera, until it sees a QR code; "" when the owner gives up. No picture leaves the page.
 import { el } from "./dom.mjs";
 
-export async function scan() {
+// For a series, `missing` takes each code and says how far it is, until nothing is missing.
+export async function scan(missing = () => "") {
   const { decodeQR } = await import("./qr/decode.js");
   const stream = await navigator.mediaDevices?.getUserMedia({ video: { facingMode: "environment", width: 1280 } }).catch(() => {});
   if (!stream) throw new Error("The camera is not allowed here. Allow it in the phone's settings, or paste the text.");
   const video = Object.assign(el("video", { playsinline: true, autoplay: true }), { muted: true, srcObject: stream });
-  const dialog = el("dialog", { "aria-label": "Scan a QR code" }, video, el("button", { type: "button", onclick: () => dialog.close() }, "Cancel"));
+  const said = el("p", { role: "status" });
+  const dialog = el("dialog", { "aria-label": "Scan a QR code" }, video, said, el("button", { type: "button", onclick: () => dialog.close() }, "Cancel"));
   const canvas = el("canvas"), context = canvas.getContext("2d", { willReadFrequently: true });
   document.body.append(dialog);
   dialog.showModal();
   try {
     while (dialog.open) {
-      await new Promise((later) => setTimeout(later, 150));
+      await new Promise((later) => setTimeout(later, said.textContent ? 30 : 150));
       if (!video.videoWidth) continue;
       [canvas.width, canvas.height] = [video.videoWidth, video.videoHeight];
       context.drawImage(video, 0, 0);
+      let text;
       try {
-        return decodeQR(context.getImageData(0, 0, canvas.width, canvas.height));
+        text = decodeQR(context.getImageData(0, 0, canvas.width, canvas.height));
       } catch {
-        // No code in this frame.
+        continue; // no code in this frame
       }
+      said.textContent = (await missing(text)) || "";
+      if (!said.textContent) return text;
     }
     return "";
   } finally {

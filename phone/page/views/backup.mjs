@@ -3,7 +3,10 @@ import { button, el, notice } from "../dom.mjs";
 
 export function save(file, name) {
   const made = new File([file], `${name}.assent.json`, { type: "application/json" });
-  if (navigator.canShare?.({ files: [made] })) return navigator.share({ files: [made], title: made.name });
+  return navigator.canShare?.({ files: [made] }) ? navigator.share({ files: [made], title: made.name }) : download(made);
+}
+
+export function download(made) {
   const link = el("a", { href: URL.createObjectURL(made), download: made.name });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);

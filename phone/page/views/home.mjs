@@ -2,6 +2,7 @@
 import { button, card, el, icon, notice } from "../dom.mjs";
 import { canRing, subscribe } from "../ringing.mjs";
 import { MONEY, asker, length, names, plain, sats } from "../words.mjs";
+import { resume, stands } from "./carry.mjs";
 import { balance, heard } from "./money.mjs";
 
 const row = (label, value, act) =>
@@ -21,6 +22,11 @@ function waiting(app, one) {
   return el("button", { type: "button", class: "ask", onclick: () => app.go(viewOf(one), { id: one.id }) },
     el("b", {}, what), el("span", { class: "much" }, about),
     one.expires_at_ms && el("span", { class: "soft" }, `${length(one.expires_at_ms - Date.now())} left`), icon("next"));
+}
+
+async function trip(app, request) {
+  const one = await stands(app, request);
+  return row(`Trip to ${one.to}`, one.title ?? one.match_words, () => resume(app, request));
 }
 
 async function wallet(app, one) {
@@ -81,6 +87,7 @@ export async function home(app) {
     body: [
       pending.length > 0 && el("div", { class: "asks" }, pending.map((one) => waiting(app, one))),
       underWay.length > 0 && el("div", { class: "rows card" }, underWay.map((one) => row("Under way", sats(one.sent_sats), () => app.go("payment", { id: one.id })))),
+      app.state.trips?.length > 0 && el("div", { class: "rows card" }, await Promise.all(app.state.trips.map((id) => trip(app, id)))),
       status.heads && troubles(app, status),
       upkeep(app),
       Object.keys(status.unread ?? {}).length > 0 && notice("bad", "A request cannot be read here. Say yes to nothing that this phone does not show."),

@@ -1,6 +1,7 @@
 // What became of a request: each way in which it can stand has its words.
 import { address, button, card, el, facts, notice } from "../dom.mjs";
 import { asker, btc, length, names, reason, sats, short } from "../words.mjs";
+import { carry } from "./carry.mjs";
 
 // A treasurer's phone holds no share: what counts is who has its owner's word.
 function spoken({ said, state, kept_by: kept }) {
@@ -68,6 +69,7 @@ export async function outcome(app, { id }) {
         ["Time left", canStop && length(one.expires_at_ms - Date.now())],
         ["Request", el("code", {}, short(id))],
       ])),
+      ["open", "may-be-signed"].includes(one.state) && carry(app, id),
     ],
     acts: [
       isAsked && button("Answer it", () => app.go("payment", { id }, { replace: true })),

@@ -1,15 +1,11 @@
 // Paying: say whom and how much, look at what this phone read in the first device's draft, and agree to exactly that.
-import { button, card, el, field, notice } from "../dom.mjs";
+import { button, card, choice, el, field, notice } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
 import { moment } from "../words.mjs";
 import { clock } from "./limits.mjs";
 import { seen } from "./outcome.mjs";
 import { spend } from "./payment.mjs";
-
-const choice = (id, label, options, chosen) =>
-  el("div", { class: "field" }, el("label", { for: id }, label),
-    el("select", { id }, options.map(([value, text]) => el("option", { value, selected: value === chosen }, text))));
 
 const typed = (id) => document.getElementById(id).value.trim();
 

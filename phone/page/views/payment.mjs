@@ -1,6 +1,7 @@
 // A request to pay: everything that decides, read by this device's own node, and three answers of the same size.
 import { address, amount, button, card, el, facts, icon, notice } from "../dom.mjs";
 import { asker, grouped, length, plain, reason, sats, short } from "../words.mjs";
+import { carry } from "./carry.mjs";
 import { others, outcome, seen } from "./outcome.mjs";
 
 const percent = (part, whole) => (whole ? ` (${((100 * part) / whole).toFixed(part * 100 < whole ? 1 : 0)} %)` : "");
@@ -71,6 +72,7 @@ export async function payment(app, { id }) {
     title: `${asker(one.client)} asks to pay`,
     back: app.home,
     small: holdsShare,
+    below: carry(app, id),
     body: [
       spend(one),
       field,
