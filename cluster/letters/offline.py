@@ -22,10 +22,13 @@ MAX_POOL = 1024
 MAX_LISTED = 16
 """The most changes of policy, or open requests, that one letter names."""
 
+MAX_CARRIED = 512
+"""The most letters of one sort in a bundle or an answer."""
+
 _LATEST_MS = 2**43
 """The year 2248: a bundle's time goes into records, also as a count of minutes."""
 
-Letters = Annotated[tuple[SignedLetter, ...], Meta(max_length=512)]
+Letters = Annotated[tuple[SignedLetter, ...], Meta(max_length=MAX_CARRIED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 

@@ -13,6 +13,7 @@ from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts
 from cluster.letters.codec import BadLetter, Letter, stored_letter
 from cluster.letters.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
+from cluster.letters.offline import TRIP_MS
 from cluster.machine.step import Notice, Question
 from cluster.machine.turn import Turn
 from cluster.records.chain import NO_WALLET, Body
@@ -42,6 +43,8 @@ class Heard:
     answered: bool | None = None
     ended: str = ""
     replaced: bool = False
+    reopened_at_ms: int = 0
+    """Until then it seemed replaced, so that no owner could cancel it."""
 
     @property
     def state(self) -> str:
@@ -99,13 +102,15 @@ class HeardChanges:
             del self.heard[one.terms.id]
             self._readings.pop(one.terms.id, None)
         self.heard[terms.id] = heard
-        self._compare_ages(terms)
+        self._compare_ages(terms, heard.heard_at_ms)
 
-    def _compare_ages(self, terms: Terms) -> None:
+    def _compare_ages(self, terms: Terms, at_ms: int) -> None:
         """Of one node and wallet only the change that was announced last is open, in whatever order they came."""
         place = (terms.node, terms.wallet_id)
         theirs = [one for one in self.heard.values() if (one.terms.node, one.terms.wallet_id) == place]
         newest = max(reversed(theirs), key=lambda one: one.until_ms)
+        if newest.replaced:
+            newest.reopened_at_ms = at_ms
         for one in theirs:
             one.replaced = one is not newest
 
@@ -120,9 +125,9 @@ class HeardChanges:
         heard = _heard(letter, turn.now.wall_ms)
         known = self.heard.get(heard.terms.id)
         if known is not None:
-            if letter.header.expires_at_ms > known.until_ms:
-                known.change, known.until_ms = body, letter.header.expires_at_ms
-                self._compare_ages(known.terms)
+            if heard.until_ms > known.until_ms:
+                known.change, known.until_ms = body, heard.until_ms
+                self._compare_ages(known.terms, turn.now.wall_ms)
             self._repeat(known, turn)
             return
         unreadable = self._unreadable.get(heard.terms.id)
@@ -257,4 +262,5 @@ class HeardChanges:
 
 def _heard(letter: Letter, at_ms: int) -> Heard:
     assert isinstance(letter.body, PolicyChange)  # the kind of the letter says so
-    return Heard(terms_of(letter), letter.body, at_ms, letter.header.expires_at_ms)
+    # An offline node dates it by the coordinator's word: one from far ahead would replace every later change.
+    return Heard(terms_of(letter), letter.body, at_ms, min(letter.header.expires_at_ms, at_ms + TRIP_MS))

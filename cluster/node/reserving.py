@@ -12,7 +12,7 @@ from cluster.node.vault import reserved_for
 from cluster.peers.heartbeats import BeatDesk
 
 MAX_RESERVED = 64
-"""For so many requests at once nonces are kept for one coordinator's bundles."""
+"""For so many requests of one client nonces are kept for one coordinator's bundles."""
 
 
 class ReserveDesk:
@@ -43,7 +43,8 @@ class ReserveDesk:
         if not ticket.judgement.approves:
             verdicts.say_verdict(ticket, coordinator, turn)
             return None
-        if sum(holder in one.batches for one in tickets.live() if one is not ticket) >= MAX_RESERVED:
+        others = (one for one in tickets.live() if one is not ticket and holder in one.batches)
+        if sum(one.subject.client == ticket.subject.client for one in others) >= MAX_RESERVED:
             return None
         nonces = verdicts.batch(ticket, holder, ticket.expires_at_ms, turn)
         return OrderEntry(
@@ -57,4 +58,6 @@ def _seen(heard: Heard, turn: Turn) -> ChangeSeen:
     if heard.answered is not None:
         said = PolicyConsent(terms.node, terms.id, heard.answered)
         consent = turn.write(Topic(terms.wallet_id), Kind.POLICY_CONSENT, terms.node, said)
-    return ChangeSeen(terms.id, max(0, turn.now.wall_ms - heard.heard_at_ms), consent)
+    return ChangeSeen(
+        terms.id, max(0, turn.now.wall_ms - max(heard.heard_at_ms, heard.reopened_at_ms)), consent
+    )

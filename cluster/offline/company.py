@@ -12,9 +12,10 @@ from cluster.requests.approvals import Approval, check_cluster, read_approval
 from cluster.requests.bundles import most_quorums, seat_of
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
+from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Signer, bound_to
 from curve import tagged_hash
-from policy.quorum import Seat
+from policy.quorum import Conditions, Seat
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +31,21 @@ class Company:
     approvals: tuple[Approval, ...]
     first: int | None
     digest: bytes
+
+    def lacks(self, demands: Conditions, mine: Seat, route: Route) -> list[str]:
+        """What stands against signing in it, in words.
+
+        A pool is not an approval. In FROST a third signer can choose nonces that cancel a pool's, and finish with any
+        t shares; there a pool's maker counts towards the threshold, and for no further demand.
+        """
+        lacks = [text for _, text in demands.faults((mine, *self.seats))]
+        if lacks or self.first is None or route.quorums is not None:
+            return lacks
+        if len(self.others) == 1 or route.least == len(route.nodes):
+            return []
+        proven = [mine, *self.seats[: len(self.approvals)]]
+        proven += [Seat("", NO_ID)] * (route.least - len(proven))
+        return [f"{text}, as another offline device does not count" for _, text in demands.faults(proven)]
 
 
 def read_companies(

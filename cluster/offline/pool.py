@@ -89,7 +89,9 @@ class Pools:
 
     def make(self, wallet: Wallet, size: int, turn: Turn) -> Pool:
         """A new one, in the place of any older."""
-        sealed, pubnonces = self._vault.new_pool(wallet, size, turn.random())
+        # Should the randomness ever repeat itself, the records do not.
+        entropy = tagged_hash("assent/pool/entropy", turn.random(), turn.head.hash)
+        sealed, pubnonces = self._vault.new_pool(wallet, size, entropy)
         self._keep(wallet, Kept(pool_digest(pubnonces), turn.lineage, size, 0, sealed), turn)
         return Pool((turn.lineage, turn.head.height), pubnonces)
 

@@ -36,7 +36,7 @@ def sign(visit: Visit, owner: Owner) -> None:
         chosen = visit.do(partial(_chosen, visit, ticket, companies))
         if any(one.first is not None and _stored(ticket, one) is None for one in chosen):
             chosen = _within_pool(visit, ticket, chosen, owner)
-        visit.signed = [visit.do(partial(_part, visit, ticket, company)) for company in chosen]
+        visit.signed = _parts(visit, ticket, chosen)
     else:
         owner.tell("Not signed. This device's policy says:")
         for reason in ticket.judgement.reasons or ticket.judgement.codes:
@@ -86,7 +86,7 @@ def _chosen(visit: Visit, ticket: Ticket, companies: Sequence[Company], turn: Tu
     faults: list[str] = []
     for company in companies:
         doubted = node.beats.approved((one.verdict_letter for one in company.approvals), turn)
-        lacks = [text for _, text in judgement.conditions.faults((mine, *company.seats))]
+        lacks = company.lacks(judgement.conditions, mine, ticket.subject.route)
         lacks += [f"{node.roster.name_of(doubted)} speaks from older records than before"] if doubted else []
         faults += lacks
         if not lacks and not any(smaller.signers <= company.signers for smaller in chosen):
@@ -118,6 +118,19 @@ def _within_pool(visit: Visit, ticket: Ticket, chosen: list[Company], owner: Own
 
 def _stored(ticket: Ticket, company: Company) -> SignedKept | None:
     return next((kept for kept in ticket.signed.values() if kept.order_digest == company.digest), None)
+
+
+def _parts(visit: Visit, ticket: Ticket, chosen: Sequence[Company]) -> list[SignedOffline]:
+    """A signer whose nonces cancel another's spoils only the quorums that it stands in."""
+    parts, faults = [], []
+    for company in chosen:
+        try:
+            parts.append(visit.do(partial(_part, visit, ticket, company)))
+        except BadLetter as bad:
+            faults.append(bad)
+    if not parts:
+        raise faults[0]
+    return parts
 
 
 def _part(visit: Visit, ticket: Ticket, company: Company, turn: Turn) -> SignedOffline:

@@ -13,8 +13,8 @@ from typing import TypeVar
 
 from cluster.errors import UsageError
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter, decode, stored_letter
-from cluster.letters.kinds import NO_ID, Header, Kind, SignedLetter
+from cluster.letters.codec import BadLetter, Letter, decode, header_of, stored_letter
+from cluster.letters.kinds import NO_ID, Header, Kind, Propose, SignedLetter
 from cluster.letters.offline import Bundle, BundleAnswer, Drilled, Reserved, SignedOffline
 from cluster.machine.step import Notice, Now, Step
 from cluster.machine.turn import Topic, Turn
@@ -55,8 +55,9 @@ class Brought:
         with refusing():
             header, bundle, letters = read_bundle(signed, roster, me)
             reserved = dict(read_reserved(one, roster, me, header.request_id) for one in bundle.reserved)
-            proposed = [one.header.request_id for one in letters if one.header.kind is Kind.PROPOSE]
-            wanted = [] if header.request_id == NO_ID else [header.request_id]
+            asked = (header_of(one.body.request.letter) for one in letters if isinstance(one.body, Propose))
+            proposed = [(one.wallet_id, one.request_id) for one in asked]
+            wanted = [] if header.request_id == NO_ID else [(header.wallet_id, header.request_id)]
             if proposed != wanted or len(reserved) != len(bundle.reserved):
                 raise BadLetter("bundle-mixed", "its parts are of several bundles")
             if not wanted and roster.coordinator(header.sender) is None:

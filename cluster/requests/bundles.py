@@ -85,6 +85,9 @@ def read_reserved(
         raise BadLetter("bundle-mixed", "a node's word in it belongs to another bundle")
     if body.statement is not None and read_statement(body.statement, roster.cluster_id).node != node:
         raise BadLetter("head-stranger", "a node hands back a letter that this one did not write")
+    for seen in body.changes:
+        if seen.consent is not None:
+            open_inner(seen.consent, Kind.POLICY_CONSENT)
     return letter.header.sender, body
 
 

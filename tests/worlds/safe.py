@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.letters.codec import encode
+from cluster.letters.codec import encode, seal_letter, stored_letter
 from cluster.letters.offline import TRIP_MS, BundleAsk
 from cluster.node.node import Node
 from cluster.node.owner_words import Answer, CopyShown
@@ -205,3 +206,16 @@ class SafeWorld(PolicedWorld):
 def needing(role, policy=FRIENDS):
     """A policy that signs only together with the node of this role."""
     return policy + f"    quorum: {{roles: [{role}]}}\n"
+
+
+def forged(world, signed, /, header=None, by="", **body):
+    """A letter with something else in it, truly signed by its sender or by another."""
+    letter = stored_letter(signed)
+    identity = world.seats[by or world.roster.name_of(letter.header.sender)].identity
+    return seal_letter(
+        replace(letter.header, sender=identity.public, **header or {}), replace(letter.body, **body), identity
+    )
+
+
+def body(signed):
+    return stored_letter(signed).body

@@ -122,7 +122,7 @@ class OfflineDesk:
                 header.request_id,
                 reserved.node,
             ) == wanted and header.sender in errand.asked:
-                errand.reserved[header.sender] = letter.signed
+                errand.reserved[header.sender] = letter
         if trip is not None:
             self._go_on(trip, turn)
 
@@ -171,7 +171,7 @@ class OfflineDesk:
         job = trip.job
         has_room = len(job.sessions) < most_sessions(job.subject.wallet.charter)
         if job.state == State.OPEN and job.current is None and has_room:
-            session = trip.next_session(turn.now)
+            session = trip.next_session(self._roster, turn.now)
             if session is not None:
                 self._signing.sessions.begin(job, session, turn)
 

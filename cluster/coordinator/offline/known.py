@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.codec import Letter, stored_letter
+from cluster.letters.codec import BadLetter, Letter, stored_letter
 from cluster.letters.kinds import SignedLetter
 from cluster.letters.offline import Pool
 from cluster.machine.turn import Turn
 from cluster.records.chain import Body
 from cluster.records.offline import OfflineHeard, PoolDrawn, PoolKept
+
+MAX_A_DAY = 8
+"""So many pools of one node and wallet are taken in 24 hours: each stays in the records."""
+
+_DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
@@ -18,6 +23,8 @@ class Stock:
 
     signed: SignedLetter
     pool: Pool
+    taken_at_ms: tuple[int, ...]
+    """When it came, and the last few before it."""
     drawn: int = 0
 
     @property
@@ -41,7 +48,11 @@ class Known:
             case PoolKept(pool=signed):
                 letter = stored_letter(signed)
                 assert isinstance(letter.body, Pool)
-                self.stocks[wallet_id, letter.header.sender] = Stock(signed, letter.body)
+                old = self.stocks.get((wallet_id, letter.header.sender))
+                before = () if old is None else old.taken_at_ms[1 - MAX_A_DAY :]
+                self.stocks[wallet_id, letter.header.sender] = Stock(
+                    signed, letter.body, (*before, entry.at_ms)
+                )
             case PoolDrawn(node=node, drawn=drawn):
                 self.stocks[wallet_id, node].drawn = drawn
             case _:
@@ -53,10 +64,13 @@ class Known:
             turn.note(OfflineHeard(turn.now.wall_ms, node))
 
     def take(self, letter: Letter, pool: Pool, turn: Turn) -> None:
-        """Keep a pool unless it, or a newer one, is here."""
+        """Keep a pool unless it, or a newer one, is here; BadLetter for one too many."""
         old = self.stocks.get((letter.header.wallet_id, letter.header.sender))
-        if old is None or old.pool.place < pool.place:
-            turn.note(PoolKept(turn.now.wall_ms, letter.signed), letter.header.wallet_id)
+        if old is not None and old.pool.place >= pool.place:
+            return
+        if old is not None and sum(at > turn.now.wall_ms - _DAY_MS for at in old.taken_at_ms) >= MAX_A_DAY:
+            raise BadLetter("pool-crowded", "this node makes too many pools")
+        turn.note(PoolKept(turn.now.wall_ms, letter.signed), letter.header.wallet_id)
 
     def draw(self, wallet_id: bytes, node: bytes, count: int, turn: Turn) -> int:
         """The number of the first of so many nonces, which no other session gets."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -12,12 +14,16 @@ from cluster.coordinator.offline.quorums import from_pools, possible
 from cluster.coordinator.offline.trip import Trip
 from cluster.coordinator.people import PeopleDesk
 from cluster.coordinator.policies import PolicyCarrier
-from cluster.letters.codec import Letter
+from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.kinds import NO_ID, Kind, SignedLetter
-from cluster.letters.offline import TRIP_MS, Bundle, BundleAsk, BundleTold, Outcome
+from cluster.letters.offline import MAX_CARRIED, TRIP_MS, Bundle, BundleAsk, BundleTold, Outcome, Reserved
+from cluster.machine.step import Now
 from cluster.machine.turn import Topic, Turn
 from cluster.requests.bundles import pool_digest
 from cluster.roster.roster import Roster
+
+_ROOM_BYTES = 800 * 1024
+"""So much of a bundle is for the coordinator's letters."""
 
 
 @dataclass(slots=True)
@@ -30,7 +36,7 @@ class Errand:
     trip: Trip | None
     until_ms: int
     asked: frozenset[bytes] = frozenset()
-    reserved: dict[bytes, SignedLetter] = field(default_factory=dict)
+    reserved: dict[bytes, Letter] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +53,7 @@ class Packer:
         """The bundle, or why a trip would be in vain."""
         node, trip = errand.nodes[0], errand.trip
         letters = turn.packed(lambda: self._brief(node, trip, turn))
-        bundle = Bundle(turn.now.wall_ms, letters, tuple(errand.reserved.values()), drill=errand.ask.drill)
+        bundle = Bundle(turn.now.wall_ms, _fitting(letters), _sound(errand, turn.now), drill=errand.ask.drill)
         if trip is None:
             return _sealed(bundle, node, Topic(), TRIP_MS, self.awaited(node), turn)
         job, quorums = trip.job, possible(trip, errand.nodes, self.roster)
@@ -80,6 +86,33 @@ class Packer:
             self.policies.brief(node, turn)
         else:
             self.people.brief(trip.job, node, turn)
+
+
+def _sound(errand: Errand, now: Now) -> tuple[SignedLetter, ...]:
+    """The nodes' words that the offline one will believe at this date; the trip's quorums are made of these alone.
+
+    One that has expired, or that a node has replaced since, would make it refuse the whole bundle.
+    """
+    trip, found = errand.trip, []
+    if trip is not None:
+        trip.reserved = {}
+    for node, letter in errand.reserved.items():
+        assert isinstance(letter.body, Reserved)
+        with suppress(BadLetter):
+            if trip is not None and letter.body.entry is not None:
+                trip.reserve(node, letter.body.entry, now)
+                found.append(letter.signed)
+            elif letter.body.entry is None:
+                found.append(letter.signed)
+    return tuple(found)
+
+
+def _fitting(letters: Sequence[SignedLetter]) -> tuple[SignedLetter, ...]:
+    """Without the longest, where not all fit: one node's announcements must not stop every bundle."""
+    kept = list(letters)
+    while len(kept) > MAX_CARRIED or sum(len(one.letter) for one in kept) > _ROOM_BYTES:
+        kept.remove(max(kept, key=lambda one: len(one.letter)))
+    return tuple(kept)
 
 
 def _sealed(

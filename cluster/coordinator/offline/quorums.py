@@ -60,7 +60,7 @@ def from_pools(
     stocks = [known.stocks[wallet_id, node] for node in nodes.values()]
     found = []
     for online in (one.online for one in quorums if len(one.online) == len(quorums[0].online)):
-        committed = (nonce for one in online for nonce in trip.reserved[one].approval.pubnonces)
+        committed = (one.to_bytes(4) + b"".join(trip.reserved[one].approval.pubnonces) for one in online)
         name = tagged_hash("assent/drawn", *(stock.signed.signature for stock in stocks), *committed)
         if name not in trip.drawn and all(stock.left >= subject.count for stock in stocks):
             drawn = tuple(

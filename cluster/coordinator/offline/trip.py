@@ -5,6 +5,7 @@ It is only in memory. After a restart the same answer is imported again, and the
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 
 from cluster.coordinator.job import Answered, Job, Session
@@ -13,8 +14,13 @@ from cluster.letters.codec import BadLetter, open_inner
 from cluster.letters.kinds import NO_ID, Kind, Order, OrderEntry, PartialSignatures, SignedLetter
 from cluster.letters.offline import MAX_QUORUMS, Quorum, SignedOffline
 from cluster.machine.step import Now
-from cluster.requests.approvals import Approval, read_approval
-from cluster.wallets.scheme import Signer
+from cluster.requests.approvals import Approval, conditions_of, read_approval
+from cluster.requests.bundles import seat_of
+from cluster.roster.roster import Roster
+from cluster.wallets.scheme import Blame, Signer
+
+MOST_TRIES = 6
+"""So many sessions of a request are ordered for the same offline nodes: any node can answer as if it were one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +44,7 @@ class Trip:
     node: bytes = NO_ID
     """The offline node that answered last."""
     asked_at_ms: int = 0
+    tries: Counter[frozenset[int]] = field(default_factory=Counter)
 
     def reserve(self, node: bytes, entry: OrderEntry, now: Now) -> None:
         """A node approves, and keeps these nonces; BadLetter when no other node would believe it."""
@@ -62,8 +69,9 @@ class Trip:
         given = self.signed.setdefault((approval.signed, tuple(sorted(signers))), {})
         given[approval.participant] = Given(entry, approval, (psigs.body.psigs, part.psigs))
         self.node = node
-        while len(self.signed) > 4 * MAX_QUORUMS:
-            del self.signed[next(iter(self.signed))]
+        its = [name for name, parts in self.signed.items() if approval.participant in parts]
+        for name in its[: -2 * MAX_QUORUMS]:
+            del self.signed[name]
 
     def _read(self, node: bytes, entry: OrderEntry, now: Now) -> Approval:
         about = self.job.subject
@@ -74,7 +82,7 @@ class Trip:
             raise BadLetter("nonces-invalid", "they are not this node's nonces")
         return approval
 
-    def next_session(self, now: Now) -> Session | None:
+    def next_session(self, roster: Roster, now: Now) -> Session | None:
         """One that can be finished now, with the nodes that failed least; those whose nonces are lost are forgotten.
 
         Its nodes have just said that they still have their nonces: else the others would use theirs up in vain.
@@ -82,23 +90,44 @@ class Trip:
         job, possible = self.job, []
         for (session_id, signers), offline in list(self.signed.items()):
             here = self.reserved | offline
-            if not all(one in here for one in signers):
+            if not all(one in here for one in signers) or self.tries[frozenset(offline)] >= MOST_TRIES:
                 continue
-            session = _session(session_id, [here[one] for one in signers], now)
+            given = [here[one] for one in signers]
+            session = _session(session_id, given, now)
             if job.subject.session_id(session.signers) != session_id or job.culprits.keys() & session.members:
                 del self.signed[session_id, signers]
-            elif all(job.rested(node, now) for node in session.members):
+            elif all(job.rested(node, now) for node in session.members) and _is_wanted(given, roster):
                 possible.append(session)
-        best = min(possible, key=lambda s: sum(job.losses.get(node, 0) for node in s.members), default=None)
-        for signer in () if best is None else best.signers:
-            self.reserved.pop(signer.participant, None)
-        return best
+        possible.sort(key=lambda session: sum(job.losses.get(node, 0) for node in session.members))
+        return next(filter(self._try, possible), None)
+
+    def _try(self, session: Session) -> bool:
+        """Count a try; whether the offline parts are valid. Reserved nonces serve once, so none are spent on a lie."""
+        subject, signers = self.job.subject, tuple(one.participant for one in session.signers)
+        offline = self.signed[session.session_id, signers]
+        self.tries[frozenset(offline)] += 1
+        psigs = {one: given.answer[0] for one, given in offline.items() if given.answer is not None}
+        try:
+            subject.route.group.check(session.signers, psigs, subject.tasks(frozenset(signers)))
+        except Blame:
+            del self.signed[session.session_id, signers]
+            return False
+        for one in signers:
+            self.reserved.pop(one, None)
+        return True
 
     def awaited(self) -> tuple[bytes, ...]:
         """The nodes that some half-signed session lacks."""
         members = self.job.subject.wallet.charter.members
         lacking = {one for (_, signers), given in self.signed.items() for one in signers if one not in given}
         return tuple(members[one].identity for one in sorted(lacking - self.reserved.keys() or lacking))
+
+
+def _is_wanted(given: list[Given], roster: Roster) -> bool:
+    """Whether those that have yet to sign would do so in this company."""
+    seats = [seat_of(roster, one.approval.identity, one.approval.verdict.policy_digest) for one in given]
+    online = (one.approval.verdict for one in given if one.answer is None)
+    return not any(fault for verdict in online for fault in conditions_of(verdict).faults(seats))
 
 
 def _session(session_id: bytes, given: list[Given], now: Now) -> Session:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.policed import FRIENDS
 from worlds.rescuing import Rescue, RescueWorld
-from worlds.safe import DAY_MS, PowerCut, SafeWorld
+from worlds.safe import DAY_MS, PowerCut, SafeWorld, forged
 from worlds.spends import RESCUE, sweep
 
 from cluster.cli.commands import run
@@ -151,3 +151,37 @@ def test_lint_refuses_rules_that_need_a_clock(tmp_path, capsys, old, new, errors
     assert run(["policy", "lint", str(file)]) == 0
     assert run(["policy", "lint", "--offline", "--json", str(file)]) == 3 * errors
     assert capsys.readouterr().out.count("an offline node has none") == errors
+
+
+def announces(world, policy, ahead_ms=0):
+    """At a visit whose bundle is dated so far ahead."""
+    bundle = forged(world, unwrap(world.export()).bundle, made_at_ms=world.now.wall_ms + ahead_ms, letters=())
+    answer = world.visit(wrap(There(bundle)), policy=PolicyProposed(policy), older=True)
+    world.hand_in(answer)
+    world.run(ms=1_000)
+
+
+def test_a_date_far_ahead_keeps_no_later_change_from_being_counted():
+    world = SafeWorld(safe=SMALL).with_wallet()
+    announces(world, SMALL.replace("10_000sat", "20_000sat"), 9_000 * DAY_MS)
+    announces(world, LARGE)
+    world.answer("node0", Answer(list(world.node("node0").policies.heard.heard)[-1], True))
+    world.later(2 * DAY_MS)
+    world.trip()
+    assert pays(world)
+
+
+def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
+    """An earlier change with a later date hides the true one."""
+    world = SafeWorld(safe=SMALL).with_wallet()
+    announces(world, SMALL.replace("10_000sat", "20_000sat"))
+    announces(world, LARGE, -DAY_MS)
+    *_, hidden = world.node("node0").policies.heard.heard.values()
+    assert hidden.over
+    world.later(2 * DAY_MS)
+    announces(world, LARGE)
+    world.answer("node0", Answer(hidden.terms.id, True))
+    for is_in_force in (False, True):
+        world.trip()
+        assert bool(world.keepers["node2"].visit.node.policies.own.pending) != is_in_force
+        world.later(2 * DAY_MS)

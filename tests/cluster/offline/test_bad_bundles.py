@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
-from worlds.safe import DAY_MS, SafeWorld, needing
+from worlds.safe import DAY_MS, SafeWorld, body, forged, needing
 
 from cluster.errors import ClusterError, UsageError
 from cluster.letters.codec import SIGNATURE_DOMAIN, seal_letter, stored_letter
@@ -18,19 +18,6 @@ from cluster.offline.envelope import Back, There, unwrap, wrap
 @pytest.fixture
 def world():
     return SafeWorld(policy=needing("role2")).with_wallet()
-
-
-def forged(world, signed, /, header=None, by="", **body):
-    """A letter with something else in it, truly signed by its sender or by another."""
-    letter = stored_letter(signed)
-    identity = world.seats[by or world.roster.name_of(letter.header.sender)].identity
-    return seal_letter(
-        replace(letter.header, sender=identity.public, **header or {}), replace(letter.body, **body), identity
-    )
-
-
-def body(signed):
-    return stored_letter(signed).body
 
 
 def flipped(data, random):
@@ -175,3 +162,17 @@ def test_reserved_nonces_serve_only_the_session_that_the_offline_node_signed(wor
         )
         world.perform("node0", step)
     assert len(world.signed("node0")) == 1
+
+
+def test_a_rescuer_names_no_other_request_than_it_brings(world):
+    good, keeper = unwrap(world.export(world.asks())).bundle, world.keepers["node2"]
+    keeper.yes = False
+    world.visit(wrap(There(good)))
+    keeper.yes, propose = True, body(good).letters[-1]
+    for named in ("wallet_id",), ("wallet_id", "request_id"):
+        harmless = forged(world, body(propose).request, dict.fromkeys(named, b"\x07" * 32))
+        lie = forged(
+            world, good, by="client", letters=(forged(world, propose, by="client", request=harmless),)
+        )
+        with pytest.raises(UsageError, match="several bundles"):
+            world.visit(wrap(There(lie)))

@@ -1,9 +1,11 @@
 """Two offline devices in one quorum: each nonce of a pool serves once, whatever happens to the disk."""
 
+from contextlib import nullcontext
+
 import pytest
 from worlds.safe import DAY_MS, PowerCut, SafeWorld, needing
 
-from cluster.errors import NonceError, StateError
+from cluster.errors import NonceError, StateError, UsageError
 from cluster.letters.codec import decode
 from cluster.letters.offline import Outcome
 from cluster.offline.pool import Kept
@@ -116,3 +118,28 @@ def test_a_nonce_is_gone_from_the_disk_before_it_serves():
             world.visit(bundle, "node3")
         seen.add(pool_of(world).used - len(world.signed("node3")))
     assert seen == {0, 1}
+
+
+def test_stuck_randomness_makes_no_pool_twice():
+    world = pooled(0)
+    bundle, digests = world.export(None, "node3"), set()
+    world.entropy = lambda: bytes(32)
+    for _ in range(2):
+        world.visit(bundle, "node3", pool=2)
+        digests.add(pool_of(world).digest)
+    assert len(digests) == 2
+
+
+@pytest.mark.parametrize(
+    ("scheme", "t", "signs"), [("frost", 3, False), ("frost", 2, True), ("musig2", 3, True)]
+)
+def test_a_pool_meets_a_demand_only_where_its_maker_must_sign(scheme, t, signs):
+    """In FROST a third signer can cancel its nonces, and finish with other shares."""
+    policy = needing("role3")
+    world = SafeWorld(t, 4, away=2, policy=policy, safe=policy, scheme=scheme).with_wallet()
+    for name in world.offline:
+        world.trip(None, name, pool=4)
+    bundle = world.export(world.asks(), *world.offline)
+    with nullcontext() if signs else pytest.raises(UsageError, match="role3"):
+        world.visit(bundle, "node2")
+    assert bool(world.signed("node2")) == signs
