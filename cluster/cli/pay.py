@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import Path
 
 import click
 
 from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import as_client
+from cluster.cli.clients import ClientCall, as_client
 from cluster.cli.lightning.invoice import invoice_of
 from cluster.cli.lightning.paying import InvoicePayment
 from cluster.cli.money.choice import drafted
 from cluster.cli.money.payees import payees_in, payees_of
-from cluster.cli.money.purse import Known, purse
+from cluster.cli.money.purse import Known, Purse, purse
 from cluster.cli.money.remembering import remember
 from cluster.cli.money.settle import begin, settle
 from cluster.cli.money.terms import check_dust, rate_of, terms_of
@@ -82,39 +83,60 @@ def pay(
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
         with purse(call, client.party.place, known, client.party) as found:
-            network = known.wallet.public.network
             if is_invoice:
-                invoice = invoice_of(payees[0], network)
+                invoice = invoice_of(payees[0], known.wallet.public.network)
                 remember(client, found)
                 job = InvoicePayment(
                     client, found, invoice, lambda: rate_of(found, fee, within), provider, coins
                 )
                 job.try_out() if dry_run else job.pay(wait_s)
                 return
-            typed = payees_of(payees, network, found.labels, amounts=not everything)
-            paid = [*typed, *(payees_in(batch, network) if batch is not None else ())]
-            if not paid or (everything and len(paid) != 1):
-                raise UsageError("say whom to pay: WHO AMOUNT, or --all and one WHO")
-            check_dust(paid if not everything else ())
-            meant = paying(paid, everything=everything, leaf=leaf)
-            remember(client, found)
-            begun = found.payments.open(meant)
-            if begun is not None and not (again and begun.state is State.SENT):
-                if dry_run:
-                    raise UsageError("this payment was begun already: without --dry-run it goes on")
-                found.payments.note_followed(begun)
-                _tell_again(call, begun)
-            else:
-                terms = terms_of(found, rate_of(found, fee, within), leaf, offline=offline)
-                once = "" if again else meant
-                draft = drafted(found, terms, paid, coins, once, everything=everything)
-                if dry_run:
-                    show(client, found, draft, leaf)
-                    return
-                begun = begin(client, found, meant, draft)
-            if offline:
-                found.payments.note_offline(begun)
-            settle(client, found, begun, wait_s=wait_s)
+            wish = _Wish(payees, batch, fee, within, everything, coins, leaf, offline, dry_run, again)
+            _pay_on_chain(client, found, known, wish, wait_s)
+
+
+@dataclass(frozen=True, slots=True)
+class _Wish:
+    """What the command line says of a payment on the chain."""
+
+    payees: tuple[str, ...]
+    batch: Path | None
+    fee: str
+    within: int
+    everything: bool
+    coins: str
+    leaf: str
+    offline: bool
+    dry_run: bool
+    again: bool
+
+
+def _pay_on_chain(client: ClientCall, found: Purse, known: Known, wish: _Wish, wait_s: int) -> None:
+    network = known.wallet.public.network
+    typed = payees_of(wish.payees, network, found.labels, amounts=not wish.everything)
+    paid = [*typed, *(payees_in(wish.batch, network) if wish.batch is not None else ())]
+    if not paid or (wish.everything and len(paid) != 1):
+        raise UsageError("say whom to pay: WHO AMOUNT, or --all and one WHO")
+    check_dust(paid if not wish.everything else ())
+    meant = paying(paid, everything=wish.everything, leaf=wish.leaf)
+    remember(client, found)
+    begun = found.payments.open(meant)
+    if begun is not None and not (wish.again and begun.state is State.SENT):
+        if wish.dry_run:
+            raise UsageError("this payment was begun already: without --dry-run it goes on")
+        found.payments.note_followed(begun)
+        _tell_again(client.call, begun)
+    else:
+        terms = terms_of(found, rate_of(found, wish.fee, wish.within), wish.leaf, offline=wish.offline)
+        once = "" if wish.again else meant
+        draft = drafted(found, terms, paid, wish.coins, once, everything=wish.everything)
+        if wish.dry_run:
+            show(client, found, draft, wish.leaf)
+            return
+        begun = begin(client, found, meant, draft)
+    if wish.offline:
+        found.payments.note_offline(begun)
+    settle(client, found, begun, wait_s=wait_s)
 
 
 def _tell_again(call: Call, begun: Begun) -> None:

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
@@ -81,27 +82,16 @@ def sign(
     signed = None if intent is None else read_intent_file(intent)
     target = out or (None if tx else brought.beside("signed"))
     with as_client(call, pays=True) as client, _refused(file):
-        known = wallet_of(client.book, wallet).wallet
-        assert known is not None  # wallet_of gives finished ones only
-        psbt = placed(call, known, brought.psbt)
-        body = Request(_proven(client, known, psbt, swap), note, NO_ID, signed, leaf)
-        subject = read_once(known, body, client.party.part.identity)
-        before = client.asked_before(subject.spend)
-        unusual = Unusual.of(subject.spend, signed_before(before, subject.spend))
-        _tell_spend(call, subject, unusual, note)
-        earlier = same_request(before, subject, now().wall_ms)
+        subject = _subject(client, wallet, Request(brought.psbt, note, NO_ID, signed, leaf), swap)
+        earlier, unusual = _introduced(client, subject, note)
+        verdicts = Verdicts(client.party.need_roster())
         if earlier is not None and earlier.signed is not None:
             call.output.talk("this was signed before; here it is again")
-            asked, signatures, verdicts = (
-                earlier.subject,
-                earlier.signed,
-                Verdicts(client.party.need_roster()),
-            )
+            asked, signatures = earlier.subject, earlier.signed
             final = SignedTransaction(asked.finalise(signatures), asked.spend.txid)
             need_free(target, brought.formed(asked.finish(signatures).psbt))
         elif earlier is not None and earlier.parts:
             view = SigningView(earlier, "cosigning", parts=earlier.parts)
-            verdicts = Verdicts(client.party.need_roster())
             give_partly(call, view, brought, out, verdicts, unusual)
             return
         else:
@@ -191,6 +181,22 @@ def give_partly(
         },
         str(target),
     )
+
+
+def _subject(client: ClientCall, wallet: str, body: Request, swap: str) -> Subject:
+    """The request as the nodes will read it, with all that the wallet can add to its PSBT."""
+    known = wallet_of(client.book, wallet).wallet
+    assert known is not None  # wallet_of gives finished ones only
+    psbt = _proven(client, known, placed(client.call, known, body.psbt), swap)
+    return read_once(known, replace(body, psbt=psbt), client.party.part.identity)
+
+
+def _introduced(client: ClientCall, subject: Subject, note: str) -> tuple[Asked | None, Unusual]:
+    """Show the spend; find the earlier request for it, and what is unusual about it."""
+    before = client.asked_before(subject.spend)
+    unusual = Unusual.of(subject.spend, signed_before(before, subject.spend))
+    _tell_spend(client.call, subject, unusual, note)
+    return same_request(before, subject, now().wall_ms), unusual
 
 
 def _tell_spend(call: Call, subject: Subject, unusual: Unusual, note: str) -> None:

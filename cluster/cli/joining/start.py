@@ -175,6 +175,12 @@ def _check(network: str, wish: _Wish) -> None:
         raise UsageError(f"--treasurers is for --set-up {COMPANY}")
 
 
+def _treasurers(wish: _Wish, before: Invited | None, nodes: int) -> int:
+    known = wish.treasurers or (before.people if before else 0)
+    question = "How many treasurers, each with a device of their own"
+    return known or _number(question, LEAST_TREASURERS, LEAST_TREASURERS, MAX_DEVICES - nodes)
+
+
 def _asked(wish: _Wish, before: Invited | None) -> Invited:
     """What the owner wants: how many devices, and how many must agree; `before` is what they wanted last time."""
     set_up = wish.set_up or (before.set_up if before else ONE_OWNER)
@@ -194,18 +200,7 @@ def _asked(wish: _Wish, before: Invited | None) -> Invited:
         if before is None or before.threshold > nodes
         else before.threshold
     )
-    people = 0
-    if is_company:
-        people = (
-            wish.treasurers
-            or (before.people if before else 0)
-            or _number(
-                "How many treasurers, each with a device of their own",
-                LEAST_TREASURERS,
-                LEAST_TREASURERS,
-                MAX_DEVICES - nodes,
-            )
-        )
+    people = _treasurers(wish, before, nodes) if is_company else 0
     if threshold > nodes or nodes + people > MAX_DEVICES:
         raise UsageError(
             f"{threshold} of {nodes} devices and {people} treasurers: at most {MAX_DEVICES} in all"
