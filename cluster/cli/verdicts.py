@@ -16,7 +16,7 @@ from cluster.process.device_line import now
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.subject import request_number
 from cluster.roster.roster import Roster
-from policy.judging.tags import ASK_NUMBER
+from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
 
 __all__ = ["Verdicts", "decided", "outcome_error", "say_used", "tell_news"]
@@ -82,6 +82,7 @@ class Verdicts:
         self._told: dict[bytes, str] = {}
         self._nodes: dict[bytes, NodeView] = {}
         self._helped: set[str] = set()
+        self._has_asked = False
 
     def news(self, view: _Seen) -> list[str]:
         """What has changed since the last call, a line each."""
@@ -115,6 +116,14 @@ class Verdicts:
         ways = [way for way in self.ways_out() if way not in self._helped]
         self._helped.update(ways)
         return ways
+
+    def first_asks_owner(self) -> bool:
+        """True once: when a node is first seen to ask its owner."""
+        if self._has_asked:
+            return False
+        said = [seen.verdict for seen in self._nodes.values() if seen.verdict is not None]
+        self._has_asked = any(one.decision is Decision.ASK and ASK in one.codes for one in said)
+        return self._has_asked
 
     def reached(self, *reaches: str) -> list[str]:
         """The nodes that stand so."""
@@ -155,6 +164,9 @@ def tell_news(output: Output, verdicts: Verdicts, view: SigningView) -> None:
         if ASK_NUMBER in told:
             number = request_number(view.subject.request_id)
             output.talk(f"  the number for that owner: {number} (assent approve ID --number {number})")
+    # A node names the number only after a yes without it, but `assent approve` asks for it before that yes.
+    if verdicts.first_asks_owner():
+        output.talk(f"  the number, if an owner is asked for it: {request_number(view.subject.request_id)}")
     for way in verdicts.new_ways_out():
         output.talk(f"  {way}")
 

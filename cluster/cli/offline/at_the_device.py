@@ -97,8 +97,12 @@ class AtTheDevice:
 
     def pool_words(self, words: str) -> bool:
         """Whether their paper agrees with the pool."""
-        typed = (click.prompt("The last pool words on your paper", err=True) for _ in range(TRIES))
-        return any(one.lower().split() == words.split() for one in typed)
+        for left in reversed(range(TRIES)):
+            if click.prompt("The last pool words on your paper", err=True).lower().split() == words.split():
+                return True
+            if left:
+                self.tell(f"This disk has other words. Tries left before its pool is burned: {left}")
+        return False
 
     def wants_wallet(self, plan: Plan, question: Question) -> bool:
         """Yes without a question where the meeting has covered it."""

@@ -123,7 +123,14 @@ def _ask(place: DataDir, message: bytes) -> bytes:
 def _give(call: Call, giving: Giving, heard: bytes) -> None:
     call.output.talk("At the offline device: assent offline join")
     bundle = wrap(TableSays(_meeting(call.place()), heard))
-    call.output.give({"state": "joining", **give(call, giving, bundle, "to-offline.bundle")}, "")
+    invited = _invited(call.place())
+    file = file_for(invited.offline if invited else ())
+    call.output.give({"state": "joining", **give(call, giving, bundle, file)}, "")
+
+
+def file_for(offline: tuple[str, ...]) -> str:
+    """A lone offline device's file is named as those of its key will be, so one command line serves to the end."""
+    return f"to-{offline[0] if len(offline) == 1 else 'offline'}.bundle"
 
 
 def _invited(place: DataDir) -> Invited | None:
