@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
+from worlds.ports import free_port
 
 from taproot import Leaf, WalletKey, WalletPath
 from taproot.wallet import Child, _Derived
@@ -32,6 +33,14 @@ def _commands_conceal_only_themselves() -> Iterator[None]:
     """A command that is run inside this process must not take core dumps from all tests after it, for good."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("cluster.cli.call.conceal_process", lambda: None)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _local_clusters_keep_their_ports() -> Iterator[None]:
+    """A roster names its port for a whole run; the system would give that port to others in between."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("cluster.demo.local_cluster._free_port", free_port)
         yield
 
 

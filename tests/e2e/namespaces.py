@@ -7,6 +7,7 @@ Only root may make them; `can_make` says whether this process can. Nothing here 
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -14,6 +15,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
+
+from worlds.ports import lock_file
 
 BRIDGE_ADDRESS = "10.213.0.1"
 
@@ -61,7 +64,13 @@ class Cables:
 
 @contextmanager
 def cables(parties: Sequence[str]) -> Iterator[Cables]:
-    """A bridge with an address, and a cable from it to each party."""
+    """A bridge with an address, and a cable from it to each party; one test at a time has that address."""
+    with lock_file("bridge").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield from _laid(parties)
+
+
+def _laid(parties: Sequence[str]) -> Iterator[Cables]:
     mark = f"{os.getpid() % 100_000}"
     bridge = f"asb{mark}"
     made = Cables({party: f"as{mark}x{place}" for place, party in enumerate(parties)})

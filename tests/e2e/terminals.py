@@ -11,12 +11,21 @@ import struct
 import sys
 import termios
 import time
+import tty
 from collections.abc import Mapping, Sequence
 from fcntl import ioctl
 from pathlib import Path
 
 PROGRAM = [sys.executable, "-c", "from cluster.cli import main; main()"]
 PATIENCE_S = 90.0
+
+
+def await_raw(terminal: int) -> None:
+    """Wait until a program reads single keys: it asks for one first, and then forgets what was typed so far."""
+    end = time.monotonic() + PATIENCE_S
+    while termios.tcgetattr(terminal)[tty.LFLAG] & termios.ICANON:
+        assert time.monotonic() < end, "it does not wait for a key"
+        time.sleep(0.01)
 
 
 class Terminal:
@@ -49,9 +58,11 @@ class Terminal:
         return found
 
     def type(self, text: str, end: str = "\n") -> None:
-        """Type something; the question is written before the terminal stops to echo."""
+        """Type something."""
         self.answers += 1
         time.sleep(0.05)
+        if end == " ":
+            await_raw(self._terminal)
         os.write(self._terminal, f"{text}{end}".encode())
 
     def end(self, patience_s: float = PATIENCE_S) -> int:

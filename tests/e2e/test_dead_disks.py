@@ -73,6 +73,17 @@ class Stored(WarmCluster):
             assert time.monotonic() < end, heads
             time.sleep(0.05)
 
+    def has_told(self, name: str) -> None:
+        """Wait until the other nodes know how many records this one has now."""
+        end, records = time.monotonic() + 30, self.ask(name, {"do": "status"})["records"]
+        for other in set(self.nodes) - {name}:
+            while not any(
+                peer["name"] == name and (peer.get("records") or 0) >= records
+                for peer in self.heads_are(other)["peers"]
+            ):
+                assert time.monotonic() < end, self.heads_are(other)
+                time.sleep(0.1)
+
     def quarantine_of(self, name: str) -> dict[str, int]:
         end = time.monotonic() + 30
         while True:
@@ -179,7 +190,7 @@ def test_a_store_that_lags_brings_back_a_node_that_its_peers_quarantine(
     store = cluster.store_is("phone", state="following")
     assert store["trouble"]
     assert store["behind"] != 0
-    time.sleep(6)  # it tells its peers where it stands
+    cluster.has_told("phone")
     cluster.stop("phone", kill=True)
     double.answer = lambda path, body: None
     cluster.brought_back("phone", double.url)

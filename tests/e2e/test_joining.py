@@ -117,6 +117,7 @@ def test_an_unlocked_terminal_pays_without_a_passphrase(purse: Purse) -> None:
     assert at.screen.count("Passphrase: ") == 1
     at.type(f"{program} keygen --name second --threshold 2")
     at.answer("Passphrase: ", "\x03")
+    at.see("interrupted")  # until then the command throws away what is typed
     at.type(f"{program} lock")
     at.see("locked\n")
     at.type(f"{program} sign {file} --tx")

@@ -42,6 +42,14 @@ def passed_over(cluster: CrashCluster, name: str) -> int:
         return store.height - sum(1 for _ in store.standing())
 
 
+def await_snapshots(cluster: CrashCluster, *names: str) -> None:
+    deadline = time.monotonic() + 60
+    for name in names:
+        while not any("snapshot" in event.get("record", ()) for event in cluster.events(name)):
+            assert time.monotonic() < deadline, cluster.log(name)
+            time.sleep(0.1)
+
+
 def test_a_long_past_is_put_away_and_nothing_is_forgotten(enrolled: Path, tmp_path: Path) -> None:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
@@ -56,7 +64,7 @@ def test_a_long_past_is_put_away_and_nothing_is_forgotten(enrolled: Path, tmp_pa
 
         cluster.start(COORDINATOR, *cluster.nodes)
         assert cluster.run(CLIENT, "wallets").need()["wallets"]
-        time.sleep(5)
+        await_snapshots(cluster, COORDINATOR, *cluster.nodes)
         cluster.stop(COORDINATOR, *cluster.nodes)
         assert all(passed_over(cluster, name) >= EVERY for name in ALL)
 
@@ -81,7 +89,7 @@ def test_what_was_altered_before_a_snapshot_is_found_and_nothing_is_signed(
         cluster.stop("home")
         grow_old(cluster, "home")
         cluster.start("home")
-        time.sleep(5)
+        await_snapshots(cluster, "home")
         cluster.stop("home")
         assert passed_over(cluster, "home") >= EVERY
         with closing(sqlite3.connect(database(cluster, "home"), isolation_level=None)) as records:

@@ -52,13 +52,18 @@ def written(cluster: LocalCluster, label: str, script: bytes | None) -> str:
     return str(file)
 
 
+def asked(cluster: LocalCluster, node: str, count: int) -> list:
+    """What waits for a node's owner, once it is so much."""
+    until = time.monotonic() + 20
+    while len(waiting := cluster.pending(node)) < count and time.monotonic() < until:
+        time.sleep(0.1)
+    assert len(waiting) == count
+    return waiting
+
+
 def owners_say_yes(cluster: LocalCluster, count: int) -> None:
     for node in cluster.nodes:
-        until = time.monotonic() + 20
-        while len(waiting := cluster.pending(node)) < count and time.monotonic() < until:
-            time.sleep(0.1)
-        assert len(waiting) == count
-        for one in waiting:
+        for one in asked(cluster, node, count):
             cluster.approve(node, str(one["id"]))
 
 
@@ -68,7 +73,7 @@ def test_addresses_status_and_further_requests_go_on_while_two_wait(cluster: Loc
         cluster.begin(CLIENT, "sign", written(cluster, label, STRANGER), "--timeout", "90s")
         for label in labels
     ]
-    time.sleep(2)
+    asked(cluster, "home", len(labels))
     addresses = [cluster.run(CLIENT, "address", "--new").need()["index"] for _ in range(3)]
     assert addresses == [0, 1, 2]
     status = cluster.run(CLIENT, "status", passphrase=True).need()
@@ -90,7 +95,7 @@ def test_addresses_status_and_further_requests_go_on_while_two_wait(cluster: Loc
 def test_two_commands_that_wait_for_one_wallet_both_get_it(cluster: LocalCluster) -> None:
     words = ("wallet", "create", "--name", "savings", "--threshold", "1")
     first = cluster.begin(CLIENT, *words)
-    time.sleep(2)
+    asked(cluster, "home", 1)
     cluster.make_wallet("savings", 1)
     assert cluster.finish(first).need()["wallet"] == "savings"
     names = [wallet["name"] for wallet in cluster.run(CLIENT, "wallets").need()["wallets"]]  # type: ignore[attr-defined]

@@ -19,8 +19,9 @@ import pytest
 from e2e.chaos_proxy import ChaosProxy
 from e2e.crash_cluster import CrashCluster, audit, profiles
 from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
+from worlds.ports import free_port
 
-from cluster.demo.local_cluster import COORDINATOR, _free_port
+from cluster.demo.local_cluster import COORDINATOR
 from cluster.letters.codec import Letter, open_letter
 from cluster.letters.kinds import Kind
 from cluster.letters.transcripts import read_transcript
@@ -76,7 +77,7 @@ class Network:
 )
 def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Network]:
     """Everybody runs and has a wallet; offline is stopped, so that home and phone are both needed."""
-    port, inner = _free_port(), _free_port()
+    port, inner = free_port(), free_port()
     with ExitStack() as stack:
         if request.param == "proxy":
             endpoint, bind, lines = f"tcp://127.0.0.1:{port}", f"tcp://127.0.0.1:{inner}", None

@@ -136,12 +136,13 @@ def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashClus
             )
             assert endpoint.send(letter.letter, letter.signature)
         deadline = time.monotonic() + 10
-        while not (found := status(cluster, COORDINATOR))["complaints"]:
+        while sum(one["count"] for one in status(cluster, COORDINATOR)["complaints"]) < len(said):
             assert time.monotonic() < deadline
             time.sleep(0.05)
         assert endpoint.receive() == []
     finally:
         endpoint.close()
+    found = status(cluster, COORDINATOR)
     assert found["complaints"] == [{"about": CLIENT, "code": "letter-signature", "count": len(said)}]
     assert found["wallets"] == []
     assert cluster.pending("home") == []

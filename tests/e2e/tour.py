@@ -10,13 +10,14 @@ import json
 import os
 import re
 import signal
-import socket
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+
+from worlds.ports import free_port
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -51,13 +52,6 @@ def blocks(path: Path) -> Iterator[Block]:
         if how != "setup":
             code = int(how.removeprefix("(exit ").removesuffix(")")) if how else 0
             yield Block(text.count("\n", 0, match.start()) + 1, match["body"], code)
-
-
-def free_port() -> int:
-    """A TCP port that nobody listens at now."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 @dataclass

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import fcntl
-import os
 import socket
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
+from worlds.ports import lock_file
 
 FREE_S = 30.0
 """How long another program may take to leave the port."""
@@ -21,7 +19,7 @@ FREE_S = 30.0
 def alone_at(endpoint: str) -> Iterator[None]:
     """Wait for other tests that use this port, and fail if another program keeps it."""
     port = int(endpoint.rpartition(":")[2])
-    with (Path(tempfile.gettempdir()) / f"assent-port-{port}-{os.getuid()}").open("w") as lock:
+    with lock_file(f"port-{port}").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         ends = time.monotonic() + FREE_S
         while not is_free(port):

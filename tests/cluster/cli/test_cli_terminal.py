@@ -13,6 +13,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
+from e2e.terminals import await_raw
+from mnemonic import Mnemonic
 
 from cluster.cli.commands import run
 from cluster.cli.output import words_table
@@ -52,6 +54,8 @@ def converse(
         if answers and answers[0][0].encode() in shown[heard:]:
             heard = len(shown)
             time.sleep(0.05)  # the question is written before the terminal stops to echo
+            if answers[0][1] == " ":
+                await_raw(terminal)
             os.write(terminal, answers.pop(0)[1].encode())
     os.close(terminal)
     status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
@@ -168,7 +172,10 @@ def test_a_wrong_word_is_asked_again_and_a_misread_one_is_put_right(
     lost: tuple[Path, tuple[str, ...]],
 ) -> None:
     home, words = lost
-    other = "zoo" if words[4] != "zoo" else "zebra"
+    english = Mnemonic("english")  # one wrong word in 256 fits the checksum
+    other = next(
+        one for one in english.wordlist if not english.check(" ".join((*words[:4], one, *words[5:])))
+    )
     typed = [
         ("Word 1 of 24", f"{words[0][:4]} {words[1].upper()} abandom {words[3]}\n"),
         ("Word 3 of 24", f"{words[2]}\n"),
