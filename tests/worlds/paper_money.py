@@ -121,9 +121,17 @@ class Pocket:
         patch.setattr("cluster.cli.money.settle._LOOK_EVERY_S", 0.01)
 
     def _ask(
-        self, client: ClientCall, subject: Subject, earlier: Asked | None, timeout_s: int, life_s: int
+        self,
+        client: ClientCall,
+        subject: Subject,
+        earlier: Asked | None,
+        timeout_s: int,
+        life_s: int,
+        *,
+        offline: bool = False,
     ) -> tuple[SigningView, Verdicts]:
         """The letters go through the world, and not through sockets."""
+        assert not offline, "this world carries no bundles"
         self.asked += 1
         if self.fault is not None:
             raise self.fault
