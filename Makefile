@@ -48,10 +48,10 @@ demo: $(READY)
 	@.venv/bin/assent demo
 
 test: $(READY)
-	@$(PY) -m pytest -n $(WORKERS) --dist worksteal $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
 
 test-fast: $(READY)
-	@$(PY) -m pytest -n $(WORKERS) --dist worksteal -m "not slow" $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)
 
 # A real Bitcoin node for the tests; without it they are skipped.
 PEERS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/assent/peers

@@ -1,17 +1,25 @@
-"""How hard Hypothesis searches: `ASSENT_HYPOTHESIS` is default, ci (the same examples every time) or long."""
+"""What all tests share, and their order.
+
+How hard Hypothesis searches: `ASSENT_HYPOTHESIS` is default, ci (the same examples every time) or long.
+"""
 
 from __future__ import annotations
 
 import faulthandler
+import gc
 import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+from e2e.terminals import Person
 from hypothesis import HealthCheck, settings
+from worlds import once
 from worlds.ports import free_port
 
-from taproot import Leaf, WalletKey, WalletPath
-from taproot.wallet import Child, _Derived
+HERE = Path(__file__).parent
+WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
+LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_policy_leak"}
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
@@ -45,19 +53,32 @@ def _local_clusters_keep_their_ports() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _an_address_is_derived_once_for_all_machines() -> Iterator[None]:
-    """Machines of one wallet share what follows from its public keys: deriving it is most of the time of a story."""
-    known: dict[object, dict[WalletPath, Child]] = {}
-    begin = _Derived.__init__
-
-    def beginning(
-        derived: _Derived, key: WalletKey, quorum: tuple[Leaf, ...], recovery: tuple[Leaf, ...]
-    ) -> None:
-        begin(derived, key, quorum, recovery)
-        derived._children = known.setdefault((key, quorum, recovery), derived._children)
-        while len(known) > 16:
-            del known[next(iter(known))]
-
+def _nothing_is_done_twice() -> Iterator[None]:
+    """Only for tests: the bench uses the same worlds and people, and measures all of their work."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_Derived, "__init__", beginning)
+        for share in (once.addresses, once.signatures, once.commands):
+            share(patch)
+        patch.setattr(Person, "is_warm", True)
         yield
+
+
+def pytest_configure() -> None:
+    """Collecting makes a million objects and little garbage."""
+    gc.set_threshold(50_000)
+
+
+def pytest_collection_finish() -> None:
+    """What is there now stays to the end."""
+    gc.freeze()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Workers take whole files. Those that wait are spread among those that compute, and none comes late."""
+    files = list(dict.fromkeys(item.path for item in items))
+    waiting = [file for file in files if file.parent.parent == HERE and file.parent.name in WAITING]
+    computing = [file for file in files if file not in waiting]
+    places = {file: at / len(computing) for at, file in enumerate(computing)}
+    places |= {file: 0.55 * at / len(waiting) for at, file in enumerate(waiting)}
+    places |= {file: -1 for file in files if file.stem in LONGEST}
+    items.sort(key=lambda item: places[item.path])

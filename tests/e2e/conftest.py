@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import CrashCluster, profiles
 from e2e.joined import Devices, Purse
+from e2e.tour import REPOSITORY
 
 from cluster.demo.regtest import RegtestChain
 
@@ -26,8 +30,9 @@ def enrolled(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def three_devices(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devices]:
-    """Three people, each with a device on which nothing is yet."""
+    """Three people, each with a device on which nothing is yet; two of them start each command from nothing."""
     made = Devices(tmp_path_factory.mktemp("devices"))
+    made.people["home"].is_warm = made.people["offline"].is_warm = False
     try:
         yield made
     finally:
@@ -42,3 +47,21 @@ def purse(three_devices: Devices, tmp_path_factory: pytest.TempPathFactory) -> I
     assert sum(at.answers for at in three_devices.typed.values()) == 20
     with RegtestChain(tmp_path_factory.mktemp("chain")) as chain:
         yield Purse(three_devices, chain, address)
+
+
+@pytest.fixture(scope="session")
+def binaries(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The commands of an environment that has the wheel, and takes only what it depends on from this one."""
+    folder = tmp_path_factory.mktemp("installed")
+    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--no-input"]
+    build = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(REPOSITORY)]
+    subprocess.run([*pip, *build], check=True, capture_output=True)
+    [wheel] = folder.glob("*.whl")
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(folder / "env")], check=True)
+    python = folder / "env" / "bin" / "python"
+    subprocess.run([*pip, "--python", str(python), "install", "--no-deps", str(wheel)], check=True)
+    [packages] = (folder / "env").glob("lib/*/site-packages")
+    for package in Path(sysconfig.get_path("purelib")).iterdir():
+        if "assent" not in package.name and not (packages / package.name).exists():
+            (packages / package.name).symlink_to(package)
+    return python.parent

@@ -66,6 +66,8 @@ class CrashCluster(Overheard, Owners):
 
     scheme: str = "frost"
     known: dict[str, PublicWallet] = field(default_factory=dict)
+    is_cold: bool = False
+    """Whether nodes and coordinator start from nothing: for a look at their memory, their rights or their start."""
 
     def program(self, name: str) -> list[str]:
         """The launcher in the program's place."""
@@ -105,9 +107,9 @@ class CrashCluster(Overheard, Owners):
         return dead
 
     def _opened(self, typed, errors=subprocess.PIPE):
-        """Commands begin warm. What stays is a process from its start, as tests look at its memory and its rights."""
-        is_plain = errors == subprocess.PIPE and typed[0] == sys.executable and typed[1].endswith(".py")
-        begin = self.popen if is_plain else subprocess.Popen
+        is_plain = typed[0] == sys.executable and typed[1].endswith(".py")
+        is_warm = is_plain and (errors == subprocess.PIPE or not self.is_cold)
+        begin = self.popen if is_warm else subprocess.Popen
         return begin([*typed, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
 
     def spawn(self, name: str) -> None:

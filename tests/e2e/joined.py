@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from btclib.tx import Tx
+from e2e import warm
 from e2e.terminals import PROGRAM, Person, Terminal
 from e2e.tour import free_port
 
@@ -108,6 +109,8 @@ class Devices:
 
     def run(self, name: str, *words: str) -> subprocess.CompletedProcess[str]:
         """One command of a device that asks nothing."""
+        if self.people[name].is_warm:
+            return warm.run([*PROGRAM, *words], self.people[name].full_env)
         return subprocess.run(
             [*PROGRAM, *words], env=self.people[name].full_env, capture_output=True, text=True, check=False
         )

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from pathlib import Path
 
-from e2e.warm import WarmCluster
+from e2e.warm import WarmCluster, run
 
 from cluster.demo.local_cluster import CLIENT, COORDINATOR
 
@@ -29,5 +28,5 @@ class Overheard(WarmCluster):
         files = [str(self.datadir(name) / "regtest") for name in parties]
         files += [str(self.transcript(name)) for name in parties if self.transcript(name).exists()]
         typed = [*self.program(CLIENT), "audit", "--json", *files]
-        done = subprocess.run(typed, capture_output=True, timeout=300, check=False)
+        done = run(typed)
         return done.returncode, json.loads(done.stdout)

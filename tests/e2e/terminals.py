@@ -7,17 +7,18 @@ import pty
 import re
 import select
 import signal
-import struct
 import sys
 import termios
 import time
 import tty
 from collections.abc import Mapping, Sequence
-from fcntl import ioctl
 from pathlib import Path
+
+from e2e import warm
 
 PROGRAM = [sys.executable, "-c", "from cluster.cli import main; main()"]
 PATIENCE_S = 90.0
+SIZE = (80, 200)
 
 
 def await_raw(terminal: int) -> None:
@@ -32,13 +33,24 @@ class Terminal:
     """One command at a pseudo terminal, and its owner; counts what was typed."""
 
     def __init__(
-        self, *words: str, env: Mapping[str, str] | None = None, program: Sequence[str] = PROGRAM
+        self,
+        *words: str,
+        env: Mapping[str, str] | None = None,
+        program: Sequence[str] = PROGRAM,
+        is_warm: bool = False,
     ) -> None:
-        self.pid, self._terminal = pty.fork()
-        if self.pid == 0:
-            signal.signal(signal.SIGINT, signal.SIG_DFL)
-            os.execve(program[0], [*program, *words], {**os.environ, **(env or {})})
-        ioctl(self._terminal, termios.TIOCSWINSZ, struct.pack("4H", 80, 200, 0, 0))
+        typed, env, self._warm = [*program, *words], {**os.environ, **(env or {})}, None
+        if is_warm:
+            self._terminal, other = pty.openpty()
+            termios.tcsetwinsize(other, SIZE)
+            self._warm = warm.at_terminal(typed, env, other)
+            self.pid = self._warm.pid
+        else:
+            self.pid, self._terminal = pty.fork()
+            if self.pid == 0:
+                signal.signal(signal.SIGINT, signal.SIG_DFL)
+                termios.tcsetwinsize(0, SIZE)
+                os.execve(program[0], typed, env)
         self.screen, self.seen, self.answers = "", 0, 0
         self.code: int | None = None
 
@@ -75,15 +87,22 @@ class Terminal:
     def kill(self) -> None:
         """End it as a power cut would."""
         if self.code is None:
-            os.kill(self.pid, signal.SIGKILL)
+            if self._warm:
+                self._warm.kill()
+            else:
+                os.kill(self.pid, signal.SIGKILL)
             while self._read(1):
                 pass
             self._waited()
 
     def _waited(self) -> int:
         if self.code is None:
-            os.close(self._terminal)
-            self.code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+            if self._warm:
+                self._warm.join()
+                self.code = self._warm.exitcode
+            else:
+                self.code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+            os.close(self._terminal)  # not before: a hang-up could end a command that is leaving
         return self.code
 
     def _read(self, wait_s: float) -> bool:
@@ -103,6 +122,9 @@ class Terminal:
 class Person:
     """An owner of one device, in a home directory of its own."""
 
+    is_warm = False
+    """Whether commands begin with the program's modules loaded. What they start themselves never does."""
+
     def __init__(self, root: Path, name: str) -> None:
         self.name, self.home = name, root / name
         self.home.mkdir(exist_ok=True)
@@ -118,7 +140,7 @@ class Person:
 
     def gives(self, *words: str) -> Terminal:
         """Type a command."""
-        return Terminal(*words, env=self.env)
+        return Terminal(*words, env=self.env, is_warm=self.is_warm)
 
     def sets_up(self, at: Terminal) -> None:
         """Passphrase and sheet."""

@@ -34,7 +34,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
     """Everybody runs, and has signed once."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
-    with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
+    with CrashCluster(root, profiles(), kdf_memory_mib=19, is_cold=True) as cluster:
         cluster.start(COORDINATOR, *cluster.nodes)
         done = cluster.keygen("w", 2)
         cluster.await_wallet("w", done.need()["descriptor"])

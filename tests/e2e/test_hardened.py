@@ -30,7 +30,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
     shutil.copytree(enrolled, root)
     resource.setrlimit(resource.RLIMIT_CORE, (CORE_LIMITS[1], CORE_LIMITS[1]))
     try:
-        with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
+        with CrashCluster(root, profiles(), kdf_memory_mib=19, is_cold=True) as cluster:
             yield cluster
     finally:
         resource.setrlimit(resource.RLIMIT_CORE, CORE_LIMITS)

@@ -1,4 +1,4 @@
-"""The long way, followed to the letter with real processes, and what a person would look at on the way."""
+"""The long way, followed to the letter with the installed wheel, and what a person would look at on the way."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ def start(tour: Tour, *names: str) -> None:
     tour.run(Block(START.line, "\n".join(lines), 0))
 
 
-def test_the_tutorial_does_what_it_says(tmp_path: Path) -> None:
-    tour = Tour(tmp_path)
+def test_the_tutorial_does_what_it_says(binaries: Path, tmp_path: Path) -> None:
+    tour = Tour(tmp_path, binaries=binaries)
     try:
         for block in blocks(TUTORIAL):
             tour.run(block)

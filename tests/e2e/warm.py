@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import os
+import pickle
 import runpy
+import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
 from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
 from multiprocessing.util import get_temp_dir
 from pathlib import Path
 from threading import Lock, Timer
@@ -23,6 +28,9 @@ from nacl.pwhash import argon2id
 
 from cluster.cli.commands import _COMMANDS
 from cluster.demo.local_cluster import LocalCluster
+from cluster.process import ownership
+from taproot import WalletPath
+from taproot.wallet import _Derived
 
 FORKS = multiprocessing.get_context("forkserver")
 _LATE = (
@@ -31,18 +39,28 @@ _LATE = (
     "cluster.owner.coordinator_desk",
     "cluster.node.node",
     "cluster.process.serving_coordinator",
+    "cluster.process.ownership",
+    "cluster.owner.node_desk",
+    "btclib_wallet.descriptors",
 )
 FORKS.set_forkserver_preload(
     [*(f"cluster.cli.{place.partition(':')[0]}" for place, _ in _COMMANDS.values()), *_LATE]
 )
 _STARTING = Lock()
+_ADDRESSES = 25
 
 
 class Warm:
     """One such process, with what a local cluster uses of a `subprocess.Popen`."""
 
     def __init__(
-        self, typed: Sequence[str], *, stdin: int, stdout: int, stderr: IO[bytes] | int = subprocess.PIPE
+        self,
+        typed: Sequence[str],
+        *,
+        stdin: int,
+        stdout: int,
+        stderr: IO[bytes] | int = subprocess.PIPE,
+        env: Mapping[str, str] | None = None,
     ) -> None:
         """Begin the Python program that these words start; it has nothing to read."""
         assert (stdin, stdout) == (subprocess.DEVNULL, subprocess.PIPE)
@@ -51,12 +69,8 @@ class Warm:
             os.close(descriptor)
         self._errors = Path(name if isinstance(stderr, int) else stderr.name)
         said, out = FORKS.Pipe(duplex=False)
-        with said, out, _STARTING:
-            given = (typed, out, self._errors, dict(os.environ), Path(get_temp_dir()))
-            self._process = FORKS.Process(target=_become, args=given)
-            self._process.start()
-            # Else each start asks how the others ended, and takes the answer from a thread that waits for it.
-            multiprocessing.process._children.discard(self._process)
+        with said, out:
+            self._process = _forked(_piped, typed, env or os.environ, out, self._errors)
             self.pid = self._process.pid
             self.stdout = os.fdopen(os.dup(said.fileno()), "rb")
 
@@ -91,7 +105,8 @@ class Warm:
     def send_signal(self, number: int) -> None:
         """As the system sends one."""
         if self.returncode is None:
-            os.kill(self._process.pid, number)
+            with suppress(ProcessLookupError):  # it has just ended
+                os.kill(self._process.pid, number)
 
     def kill(self) -> None:
         """End it by force."""
@@ -100,31 +115,90 @@ class Warm:
 
 @dataclass
 class WarmCluster(LocalCluster):
-    """A local cluster of such processes. The demo, the tutorial and joining start theirs as people do."""
+    """A local cluster of such processes. The demo and the tutorial start theirs as people do."""
 
     popen: Callable[..., Warm] = Warm
 
 
-def _once(folder: Path, *given: object, **cost: int) -> bytes:
-    """The twelve words of a roster or a wallet take a second, and every party computes the same."""
-    file = folder / sha256(repr((given, cost)).encode()).hexdigest()
-    if not file.exists():
-        own = file.with_suffix(f".{os.getpid()}")
-        own.write_bytes(argon2id.kdf(*given, **cost))
-        own.replace(file)
-    return file.read_bytes()
+def at_terminal(typed: Sequence[str], env: Mapping[str, str], terminal: int) -> BaseProcess:
+    """Begin a program in a session of its own, at this end of a pseudo terminal, which is closed here."""
+    with Connection(terminal) as end:
+        return _forked(_seated, typed, env, end)
 
 
-def _become(
-    typed: Sequence[str], out: Connection, errors: Path, environment: dict[str, str], shared: Path
-) -> None:
-    """This process is the program from here on."""
-    os.environ.clear()
-    os.environ.update(environment)
-    sys.modules["cluster.roster.roster"].argon2id = SimpleNamespace(kdf=partial(_once, shared))
+def run(typed: Sequence[str], env: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+    """One command to its end."""
+    process = Warm(typed, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=env)
+    out, errors = process.communicate(300)
+    return subprocess.CompletedProcess(typed, process.returncode, out.decode(), errors.decode())
+
+
+def _forked(
+    connect: Callable[..., None], typed: Sequence[str], env: Mapping[str, str], *ends: object
+) -> BaseProcess:
+    with _STARTING:
+        process = FORKS.Process(
+            target=_become, args=(partial(connect, *ends), typed, dict(env), Path(get_temp_dir()))
+        )
+        process.start()
+        # Else each start asks how the others ended, and takes the answer from a thread that waits for it.
+        multiprocessing.process._children.discard(process)
+    return process
+
+
+def _piped(out: Connection, errors: Path) -> None:
     with out, open(os.devnull, "rb") as nothing, errors.open("ab") as said:
         for place, file in enumerate((nothing, out, said)):
             os.dup2(file.fileno(), place)
+
+
+def _seated(terminal: Connection) -> None:
+    with terminal:
+        os.login_tty(os.dup(terminal.fileno()))
+    sys.stdin = os.fdopen(0, closefd=False)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def _once(folder: Path, key: object, compute: Callable[[], object]):
+    """What the first process that asked has computed."""
+    file = folder / sha256(repr(key).encode()).hexdigest()
+    if not file.exists():
+        own = file.with_suffix(f".{os.getpid()}")
+        own.write_bytes(pickle.dumps(compute()))
+        own.replace(file)
+    return pickle.loads(file.read_bytes())
+
+
+def _share(folder: Path) -> None:
+    """Every party computes the same twelve words and 2,000 addresses, and looks through the same packages."""
+    extend = _Derived._extend
+
+    def stretching(*given: object, **cost: int) -> bytes:
+        return _once(folder, (given, cost), lambda: argon2id.kdf(*given, **cost))
+
+    def extending(derived: _Derived, branch: int, wanted: bytes) -> WalletPath | None:
+        first = derived._next[branch]
+        if first and first % _ADDRESSES == 0:
+            paths = [WalletPath(branch, index) for index in range(first, min(first + _ADDRESSES, 2**31))]
+            children = _once(folder, derived.child(paths[0]).script, lambda: list(map(derived.child, paths)))
+            derived._children.update(zip(paths, children, strict=True))
+        return extend(derived, branch, wanted)
+
+    sys.modules["cluster.roster.roster"].argon2id = SimpleNamespace(kdf=stretching)
+    _Derived._extend = extending
+    ownership._claimed_by_another = partial(_once, folder, sys.path, ownership._claimed_by_another)
+
+
+def _become(connect: Callable[[], None], typed: Sequence[str], env: dict[str, str], shared: Path) -> None:
+    """This process is the program from here on."""
+    gc.freeze()
+    os.environ.clear()
+    os.environ.update(env)
+    _share(shared)
+    connect()
     sys.stdout, sys.stderr = os.fdopen(1, "w"), os.fdopen(2, "w", buffering=1)
     sys.argv = [word for word in typed if word != sys.executable]
-    runpy.run_path(sys.argv[0], run_name="__main__")
+    if sys.argv[0] == "-c":
+        exec(sys.argv.pop(1), {"__name__": "__main__"})
+    else:
+        runpy.run_path(sys.argv[0], run_name="__main__")

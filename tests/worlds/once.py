@@ -1,0 +1,68 @@
+"""Pure work that every machine of a story repeats is done once. Each answer is one that the real function gave."""
+
+from __future__ import annotations
+
+import sys
+from functools import cache, lru_cache
+from types import SimpleNamespace
+
+import pytest
+from nacl.pwhash import argon2id
+from worlds.world import TestIdentity
+
+from cluster.letters import codec
+from cluster.process import ownership
+from taproot import Leaf, WalletKey, WalletPath, descriptors
+from taproot.wallet import Child, _Derived
+
+MOST_LETTERS = 20_000
+MOST_LETTER_BYTES = 8_192
+
+
+def addresses(patch: pytest.MonkeyPatch) -> None:
+    """Machines of one wallet share what follows from its public keys."""
+    known: dict[object, dict[WalletPath, Child]] = {}
+    begin = _Derived.__init__
+
+    def beginning(
+        derived: _Derived, key: WalletKey, quorum: tuple[Leaf, ...], recovery: tuple[Leaf, ...]
+    ) -> None:
+        begin(derived, key, quorum, recovery)
+        wallet = (key, quorum, recovery)
+        derived._children = known[wallet] = known.pop(wallet, derived._children)
+        while len(known) > 32:
+            del known[next(iter(known))]
+
+    patch.setattr(_Derived, "__init__", beginning)
+    patch.setattr(descriptors, "branch_scripts", lru_cache(256)(descriptors.branch_scripts))
+
+
+def signatures(patch: pytest.MonkeyPatch) -> None:
+    """What libsodium signed in this process is good, for that key and those bytes. It verifies all the rest."""
+    made: dict[tuple[bytes, bytes], bytes] = {}
+    sign, verify = TestIdentity.sign, codec.crypto_sign_open
+
+    def signing(identity: TestIdentity, message: bytes) -> bytes:
+        if len(message) > MOST_LETTER_BYTES:
+            return sign(identity, message)
+        if len(made) > MOST_LETTERS:
+            made.clear()
+        key = (bytes(identity._key.verify_key), message)
+        signature = made[key] = made.get(key) or sign(identity, message)
+        return signature
+
+    def verifying(signed: bytes, public: bytes) -> bytes:
+        signature, message = signed[:64], signed[64:]
+        return message if made.get((public, message)) == signature else verify(signed, public)
+
+    patch.setattr(TestIdentity, "sign", signing)
+    patch.setattr(codec, "crypto_sign_open", verifying)
+
+
+def commands(patch: pytest.MonkeyPatch) -> None:
+    """Commands in this process stretch the same bytes, and look through the same installed packages."""
+    for module in ("cluster.roster.roster", "cluster.keys.sealed"):
+        patch.setattr(f"{module}.argon2id", SimpleNamespace(kdf=lru_cache(256)(argon2id.kdf)))
+    look = ownership._claimed_by_another
+    by_path = cache(lambda _: look())
+    patch.setattr(ownership, "_claimed_by_another", lambda: by_path(tuple(sys.path)))
