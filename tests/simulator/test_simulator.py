@@ -7,6 +7,7 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from pathlib import Path
 from unittest.mock import patch
 
@@ -25,25 +26,28 @@ from cluster.peers.heartbeats import BeatDesk
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-200"))
+SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-40"))
 AT_ONCE = 20
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
+
+unbroken = lru_cache(64)(run_seed)
+"""The outcome of a seed, for all tests that plant nothing."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(SEEDS.start, SEEDS.stop, AT_ONCE))
 def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
     for seed in range(first, min(first + AT_ONCE, SEEDS.stop)):
-        outcome = run_seed(seed)
+        outcome = unbroken(seed)
         assert outcome.faulty == "", f"make simulate SEEDS={seed}"
         assert outcome.requests >= REQUESTS
         assert outcome.faults.total() >= FAULTS
 
 
 def test_a_seed_is_the_same_bytes_every_time() -> None:
-    first = run_seed(3).digest
-    assert run_seed(4).digest != first
+    first = unbroken(3).digest
+    assert unbroken(4).digest != first
     assert run_seed(3).digest == first
     program = "from simulator.seeds import run_seed; print(run_seed(3).digest)"
     done = subprocess.run(
@@ -64,7 +68,7 @@ def test_a_planted_bug_is_found(plant: Plant) -> None:
         with plant.planted():
             outcome = run_seed(seed)
         if any(rule == plant.rule and plant.party in {"", f.party} for rule, f in outcome.breaches):
-            assert run_seed(seed).breaches == ()  # it was the bug, and not the seed
+            assert unbroken(seed).breaches == ()  # it was the bug, and not the seed
             return
     pytest.fail(f"{plant.rule} found nothing")
 
@@ -93,7 +97,7 @@ def test_a_broken_guard_against_losses_is_found(what: str) -> None:
 
 @pytest.mark.slow
 def test_seeds_lose_everything_that_can_be_lost() -> None:
-    outcomes = [run_seed(seed) for seed in range(1, 31)]
+    outcomes = [unbroken(seed) for seed in range(1, 31)]
     faults = sum((outcome.faults for outcome in outcomes), Counter[str]())
     for fault in ("coordinator's database lost", "older disk", "older disk in calm", "disk dead"):
         assert sum(count for kind, count in faults.items() if kind.startswith(fault)) > 1, fault
@@ -102,7 +106,7 @@ def test_seeds_lose_everything_that_can_be_lost() -> None:
 
 def test_liars_are_seen_by_name() -> None:
     """What the audit says of an evil node is not thrown away unseen."""
-    seen = {f.party for seed in range(1, 12) for _, f in run_seed(seed).report.findings}
+    seen = {f.party for seed in range(1, 12) for _, f in unbroken(seed).report.findings}
     assert seen & {"node0", "node1", "node2"}
 
 

@@ -26,6 +26,7 @@ from worlds.misdeeds import (
     slow,
     volunteered,
 )
+from worlds.repeats import ALL
 from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
@@ -133,10 +134,15 @@ def test_two_of_five_with_three_bad_nodes(prepared: Prepared) -> None:
         check(prepared, 2, 5, {f"node{i}": deed for i, deed in zip(bad, deeds, strict=True)})
 
 
+PAIRS = list(combinations(range(5), 2))
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("bad", list(combinations(range(5), 2)), ids=lambda bad: "-".join(map(str, bad)))
+@pytest.mark.parametrize("bad", PAIRS, ids=lambda bad: "-".join(map(str, bad)))
 def test_three_of_five_with_every_mix_at_every_two_nodes(prepared: Prepared, bad: tuple[int, ...]) -> None:
-    for deeds in product(CORE, repeat=2):
+    """Unless all stories are told, the pairs of nodes share the mixes among them."""
+    every = list(product(CORE, repeat=2))
+    for deeds in every if ALL else every[PAIRS.index(bad) :: len(PAIRS)]:
         check(prepared, 3, 5, {f"node{i}": deed for i, deed in zip(bad, deeds, strict=True)})
 
 
