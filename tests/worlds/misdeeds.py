@@ -11,7 +11,7 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.letters.codec import open_letter, seal_letter
-from cluster.letters.kinds import Body, Gone, Kind, Nonces, PartialSignatures, Withdraw
+from cluster.letters.kinds import NO_ID, Body, Gone, Kind, Nonces, PartialSignatures, Withdraw
 from curve import SecretScalar, tagged_hash
 
 SESSION_MS = 8_000
@@ -116,7 +116,7 @@ def unknown_nonce(world: World) -> bytes:
 def volunteered(world: World, envelope: Envelope) -> Envelope:
     """Nonces that nobody asked for, in the place of another letter."""
     until_ms = world.now.wall_ms + envelope.delay_ms + 60_000
-    return instead(world, envelope, Kind.NONCES, Nonces((unknown_nonce(world),), until_ms))
+    return instead(world, envelope, Kind.NONCES, Nonces((unknown_nonce(world),), until_ms), session_id=NO_ID)
 
 
 def foreign_nonces(world: World, envelope: Envelope, seen: dict[str, bytes]) -> Iterable[Envelope]:
