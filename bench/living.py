@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from cluster.devices.wallet_book import WalletBook
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
 from cluster.process.device_line import ClientLine, now
 from cluster.process.party import opened, unseal_seed
+from cluster.process.program import program
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -133,6 +135,6 @@ def living(root: Path) -> Iterator[Asker]:
 def audited(cluster: LocalCluster) -> None:
     """No figure counts unless the records of its run break no rule; without transcripts not all can be proven."""
     places = [str(cluster.datadir(name) / "regtest") for name in (COORDINATOR, *cluster.nodes)]
-    done = cluster.run(CLIENT, "audit", *places, timeout_s=900)
-    if done.code not in {0, 3} or "error" in done.facts:
-        raise RuntimeError(f"the audit of this run failed: {done.talk}")
+    done = subprocess.run([*program(), "audit", *places], capture_output=True, text=True, check=False)
+    if done.returncode not in {0, 3} or "policies allow: holds" not in done.stdout:
+        raise RuntimeError(f"the audit of this run failed: {done.stdout}{done.stderr}")

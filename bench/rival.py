@@ -1,4 +1,4 @@
-"""One side of `bench/release.py`: the living cluster of whichever tree runs this signs a turn for each line of stdin."""
+"""One side of `bench/release.py`: the living cluster of the tree that runs this signs a turn for each line read."""
 
 import json
 import sys
