@@ -190,7 +190,13 @@ class PolicyCarrier:
 
     def _forget_old(self, turn: Turn) -> None:
         for node, kept in list(self._announced.items()):
-            self._announced[node] = [one for one in kept if one.until_ms >= turn.now.wall_ms]
+            # What people said of an offline node's change waits for its next visit, however late that is.
+            waits = node in self._offline
+            self._announced[node] = [
+                one
+                for one in kept
+                if one.until_ms >= turn.now.wall_ms or (waits and one.words and not one.ended)
+            ]
 
     def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
         relay = PolicyRelay(int(letter.header.kind), letter.signed)

@@ -72,19 +72,19 @@ class Orders:
             return
         try:
             approvals = self._read_order(ticket, order, turn)
+            signers = _signers(subject, approvals, order)
+            holder = _holder(subject, approvals, signers, letter.header.sender, turn.now.wall_ms)
         except BadLetter as bad:
             if bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
             gone(letter, bad.code, turn)  # slowness is nobody's fault, and others wait for an answer
             return
-        signers = _signers(subject, approvals, order)
-        holder = _holder(subject, approvals, signers, letter.header.sender)
         fault = self._fault_of(ticket, approvals, letter.header.sender, holder, turn)
         stored = self._stored(ticket, approvals, signers)
         if stored is not None:
             self._say_psigs(ticket, stored, letter.header.sender, turn)
             return
-        offline = {a.identity for a in approvals if a.signed != NO_ID}
+        offline = {a.identity for a in approvals if a.signed != NO_ID and holder != letter.header.sender}
         doubted = self._beats.approved((a.verdict_letter for a in approvals), turn, offline)
         if doubted:
             # They stood in an order: its coordinator gets fresh ones.
@@ -313,10 +313,17 @@ def _signers(subject: Subject, approvals: tuple[Approval, ...], order: Order) ->
 
 
 def _holder(
-    subject: Subject, approvals: tuple[Approval, ...], signers: tuple[Signer, ...], coordinator: bytes
+    subject: Subject,
+    approvals: tuple[Approval, ...],
+    signers: tuple[Signer, ...],
+    coordinator: bytes,
+    wall_ms: int,
 ) -> bytes:
     """Which nonces an order may use: those of a bundle only in the very session that an offline node has signed."""
     signed = {approval.signed for approval in approvals} - {NO_ID}
-    if signed and signed != {subject.session_id(signers)}:
-        raise BadLetter("order-nonces", "an offline node has signed another session than this one")
-    return reserved_for(coordinator) if signed else coordinator
+    if signed and signed == {subject.session_id(signers)}:
+        return reserved_for(coordinator)
+    # A coordinator of release 1 passes on nonces that name any session: they count as ordinary ones.
+    if any(approval.verdict.expires_at_ms < wall_ms for approval in approvals):
+        raise BadLetter("approval-expired", "a signer's approval has expired")
+    return coordinator

@@ -185,3 +185,17 @@ def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
         world.trip()
         assert bool(world.keepers["node2"].visit.node.policies.own.pending) != is_in_force
         world.later(2 * DAY_MS)
+
+
+def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit():
+    small = SMALL.replace("nodes: [role0]", "cancel: [auditor]")
+    world = SafeWorld(safe=small, people={"first": ("auditor",)}).with_wallet()
+    world.trip(policy=PolicyProposed(small.replace("10_000sat", "50_000sat")))
+    world.run(ms=100)
+    [change] = world.node("node0").policies.heard.heard
+    world.says_of_change("first", change, False)
+    world.run(ms=100)
+    world.stop("first")
+    world.later(8 * DAY_MS)
+    world.trip()
+    assert not pays(world)

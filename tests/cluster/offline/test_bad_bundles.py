@@ -176,3 +176,25 @@ def test_a_rescuer_names_no_other_request_than_it_brings(world):
         )
         with pytest.raises(UsageError, match="several bundles"):
             world.visit(wrap(There(lie)))
+
+
+def test_nonces_that_name_some_session_stall_no_ordinary_order(world):
+    """A coordinator of release 1 passes them on; an honest node that kept silent would be blamed for it."""
+    view = world.asks()
+    bundle = unwrap(world.export(view)).bundle
+    answer = body(unwrap(world.visit(wrap(There(bundle)))).answer)
+    job, me = world.coordinator.signing.jobs.whole[view.subject.request_id], world.key("node0")
+    header = replace(stored_letter(bundle).header, kind=Kind.ORDER, addressee=me)
+    for verdict in (forged(world, answer.verdict, expires_at_ms=0), answer.verdict):
+        assert not world.signed("node0"), "it makes no old approval good"
+        order = Order(
+            (OrderEntry(job.verdicts[me][1], job.nonces[me][1]), OrderEntry(verdict, answer.signed[0].nonces))
+        )
+        said = seal_letter(
+            replace(header, boot_id=world.entropy()[:16]), order, world.seats["coord"].identity
+        )
+        step = world.node("node0").receive(
+            header.sender, said.letter, said.signature, world.now, world.entropy()
+        )
+        world.perform("node0", step)
+    assert len(world.signed("node0")) == 1
