@@ -214,3 +214,19 @@ def test_without_its_anchor_it_signs_nothing(world):
     world.seats["node2"].anchor = Anchored(fault="/media/key/anchor is missing")
     with pytest.raises(StateError, match="is missing"):
         world.trip(world.asks())
+
+
+def test_a_node_that_has_not_approved_reserves_nothing():
+    world = SafeWorld(policy=FRIENDS.replace("then: approve", "then: ask")).with_wallet()
+    with pytest.raises(Waiting):
+        world.export(world.asks())
+    assert not world.seats["node0"].vault._nonces
+
+
+def test_a_client_gets_no_bundle_of_another_s_request():
+    class Two(SafeWorld):
+        clients = ("client", "other")
+
+    world = Two(policy=WITH_SAFE).with_wallet()
+    with pytest.raises(UsageError, match=r"no such open request$"):
+        world.export(world.asks(), at="other")
