@@ -125,7 +125,7 @@ class Core(Server):
 
     def follow(self) -> Tip:
         """Ask for the newest block, and the headers up to it."""
-        return self._catch_up(int(self._state()["blocks"]), self._headers)
+        return self._catch_up(lambda: int(self._state()["blocks"]), self._headers)
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         hashes = self._ask_all("getblockhash", [[height] for height in range(first, first + count)])

@@ -87,9 +87,11 @@ class Electrum(Server):
     def follow(self) -> Tip:
         """Ask for the newest block, and the headers up to it; what is known of addresses is asked anew."""
         self._known.clear()
+        return self._catch_up(self._height, self._headers)
+
+    def _height(self) -> int:
         with believed(self.where):
-            height = int(self._answers([("blockchain.headers.subscribe", [])])[0]["height"])
-        return self._catch_up(height, self._headers)
+            return int(self._answers([("blockchain.headers.subscribe", [])])[0]["height"])
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         with believed(self.where):

@@ -65,10 +65,12 @@ class Server(Headed):
         found = self._heads.hash_at(height)
         return found and twice(found + type(self).__name__.encode())
 
-    def _catch_up(self, tip: int, ask: Callable[[int, int], Sequence[bytes]]) -> Tip:
+    def _catch_up(self, newest: Callable[[], int], ask: Callable[[int, int], Sequence[bytes]]) -> Tip:
         """Know its headers up to the newest; `ask` gives so many from a height on. ChainFault for fewer."""
         heads, step = self._heads, 1
-        at = min(tip, heads.height)
+        known = heads.height  # before it is asked: another command may hear of a later block meanwhile
+        tip = newest()
+        at = min(tip, known)
         while twice(ask(at, 1)[0])[::-1] != heads.hash_at(at):
             if at <= heads.first:
                 raise ChainFault(f"{self.where}: it follows another chain")
@@ -79,6 +81,6 @@ class Server(Headed):
                 if not batch or not heads.connect(batch, int(time.time())):
                     raise ChainFault(f"{self.where}: it follows a chain with less work than another")
                 at += len(batch)
-        if tip < heads.height:
+        if tip < min(known, heads.height):
             raise ChainFault(f"{self.where}: it has not caught up: {heads.height - tip} blocks are missing")
         return heads.tip

@@ -6,9 +6,10 @@ It begins where no wallet of this program can be older. What comes before is not
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import dropwhile
 from pathlib import Path
 
 from btclib.block.block_header import BlockHeader
@@ -47,6 +48,10 @@ _STARTS = {
     )
 }
 """Elsewhere the genesis block is near enough."""
+
+
+def _work(headers: Iterable[bytes]) -> int:
+    return sum(block_work(BlockHeader.parse(raw).bits) for raw in headers)
 
 
 class Headers:
@@ -121,27 +126,26 @@ class Headers:
             step *= 2 if len(found) > 10 else 1
         return [*found, self.hash_at(bottom)]
 
-    def connect(self, batch: Sequence[BlockHeader], now_s: int) -> int:
-        """Take headers that follow on one of ours; how many are new. ChainFault when they break a rule."""
-        parent = self._db.execute(
-            "SELECT height, raw, hash FROM head WHERE hash = ?", (batch[0].previous_block_hash,)
-        ).fetchone()
-        if parent is None:
-            raise ChainFault("headers that follow on nothing known")
-        above, tip = int(parent[0]), self.height
-        rows = self._checked(batch, above, now_s)
-        held = [
-            BlockHeader.parse(row[0])
-            for row in self._db.execute("SELECT raw FROM head WHERE height > ?", (above,))
-        ]
-        if above < tip and sum(block_work(one.bits) for one in batch) <= sum(
-            block_work(one.bits) for one in held
-        ):
-            return 0
+    def connect(self, batch: Sequence[BlockHeader], now_s: int) -> bool:
+        """Take headers that follow on one of ours; whether the best chain has them now.
+
+        Commands share this file, so another may have brought them meanwhile. ChainFault when they break a rule.
+        """
         with self._writing():
-            self._db.execute("DELETE FROM head WHERE height > ?", (above,))
-            self._db.executemany("INSERT INTO head VALUES (?, ?, ?, NULL)", rows)
-        return len(rows)
+            query = "SELECT height FROM head WHERE hash = ?"
+            parent = self._db.execute(query, (batch[0].previous_block_hash,)).fetchone()
+            if parent is None:
+                raise ChainFault("headers that follow on nothing known")
+            rows = self._checked(batch, parent[0], now_s)
+            new = list(dropwhile(lambda row: self.hash_at(row[0]) == row[2], rows))
+            if not new:
+                return True
+            held = self._db.execute("SELECT raw FROM head WHERE height >= ?", new[0][:1]).fetchall()
+            if held and _work(row[1] for row in new) <= _work(row[0] for row in held):
+                return False
+            self._db.execute("DELETE FROM head WHERE height >= ?", new[0][:1])
+            self._db.executemany("INSERT INTO head VALUES (?, ?, ?, NULL)", new)
+        return True
 
     @contextmanager
     def _writing(self) -> Iterator[None]:

@@ -86,22 +86,23 @@ class Nodes(Headed):
     def follow(self) -> Tip:
         """Ask each for headers until none has new ones; the chain with the most work counts."""
         for line in self._lines:
-            while True:
-                said = line.ask(
-                    GetHeaders(PROTOCOL_VERSION, self._heads.locator()), "headers", HeadersSaid.parse
-                )
-                batch = list(said.headers)
-                with believed(line.where):
-                    if not batch or not self._heads.connect(batch, int(time.time())):
-                        break
-        self._follow_filters()
-        return self._heads.tip
+            before = None
+            while (locator := self._heads.locator()) != before:
+                before = locator
+                batch = line.ask(GetHeaders(PROTOCOL_VERSION, locator), "headers", HeadersSaid.parse).headers
+                if batch:
+                    with believed(line.where):
+                        self._heads.connect(batch, int(time.time()))
+        tip = (
+            self._heads.tip
+        )  # not later: another command may bring a header whose filter header is not there yet
+        self._follow_filters(tip.height)
+        return tip
 
-    def _follow_filters(self) -> None:
+    def _follow_filters(self, tip: int) -> None:
         """Know a filter header for each block, and compare the newest known one: who was asked then may have lied."""
-        tip, anew = self._heads.height, False
-        first = self._heads.without_filter()
-        first = max(self.first, (tip + 1 if first is None else first) - 1)
+        first, anew = self._heads.without_filter(), False
+        first = max(self.first, tip if first is None else min(tip, first - 1))
         while first <= tip:
             last = min(first + HEADS_AT_ONCE - 1, tip)
             said = [self._filter_heads(line, first, last) for line in self._lines]

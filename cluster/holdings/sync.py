@@ -19,15 +19,18 @@ def follow(book: Book, source: Source, used: Sequence[int], since_s: int, progre
         used: on each branch, the first address that nobody was given yet; the wallet's gap is looked at beyond it.
         since_s: when the wallet was made; 0 reads all that the source has.
     """
+    known = (
+        book.height
+    )  # first: what another command reads meanwhile is beyond this tip, and no reorganisation
     tip = source.follow()
     if any(end > book.watched(branch) for branch, end in enumerate(used)):
         book.forget_above(-1)  # somebody used addresses that were not looked for in the blocks that were read
-    height = min(book.height, tip.height)
+    height = read = min(book.height, tip.height)
     while height >= source.first and book.hash_at(height) != source.hash_at(height):
         height -= 1
     if height < source.first:
         height = source.height_at(since_s - _SLACK_S) - 1
-    if height < book.height:
+    if height < max(known, read):
         book.forget_above(height)
     first = height + 1
     for start in range(first, tip.height + 1, _AT_ONCE):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -99,6 +100,22 @@ def test_coins_are_found_and_a_reorganisation_is_followed(
     caught_up(source, core)
     assert heights(book, source) == [*range(1, tip + 2)]
     assert source.rate() == 0
+
+
+@pytest.mark.parametrize("later_blocks", [0, 1])
+def test_another_command_brings_the_same_headers_meanwhile(core, rpc, tmp_path, later_blocks):
+    one, other = (reach(tmp_path / "headers.sqlite3", "regtest", [rpc]) for _ in range(2))
+    ask = one._headers
+
+    def overtaken(first, count):
+        if later_blocks:
+            core.node.mine(later_blocks)
+        other.follow()
+        return ask(first, count)
+
+    with closing(one), closing(other):
+        one._headers = overtaken
+        assert one.follow().height == core.node("getblockcount")
 
 
 def test_what_the_network_refuses_is_said_with_its_reason(source: Source, core: CoreDouble) -> None:

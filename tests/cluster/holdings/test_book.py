@@ -160,6 +160,21 @@ def test_a_reorganisation_while_blocks_are_read_hides_nothing(book: Book) -> Non
     assert [one.height for one in book.coins()] == [1]
 
 
+def test_a_slower_command_takes_back_no_block_that_a_quicker_one_has_read(book: Book) -> None:
+    class Overtaken(PaperChain):
+        def follow(self):
+            tip = super().follow()
+            if tip.height == 1:
+                self.mine([self.tx([], [(own(0, 0), 50)])])
+                read(book, self)
+            return tip
+
+    chain = Overtaken()
+    chain.mine([])
+    read(book, chain)
+    assert [one.height for one in book.coins()] == [2]
+
+
 def test_a_half_read_chain_shows_no_confirmations_that_are_none(book: Book) -> None:
     chain = PaperChain()
     chain.mine([])
