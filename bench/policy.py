@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 
+from msgspec.structs import replace
 from profiles.house import NOW_MS, coin, facts, output, spend
 from profiles.house import change as change_output
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 MAX_SETS = 2
 """The most sets of `never_only`, and the most roles with policies, that one tier may state."""
@@ -18,16 +19,14 @@ MAX_DIGESTS = 4
 """The most policies that a tier may accept of one role."""
 
 
-@dataclass(frozen=True, slots=True)
-class Seat:
+class Seat(Struct, frozen=True):
     """One signer of a quorum: its role, and the digest (32 bytes) of the policy under which it assented."""
 
     role: str
     policy_digest: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Conditions:
+class Conditions(Struct, frozen=True):
     """What an approval demands of the quorum.
 
     At least `need_nodes` signers; all of `roles` among them; never only roles of one of the sets of `never_only`;

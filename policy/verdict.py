@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from enum import IntEnum
+
+from msgspec import Struct
 
 from policy.budget.bookings import Booking
 from policy.quorum import Conditions
@@ -24,8 +25,7 @@ def strictest(outcomes: Iterable[Outcome]) -> Outcome:
     return max(outcomes, default=Outcome.REFUSE)
 
 
-@dataclass(frozen=True, slots=True)
-class Reason:
+class Reason(Struct, frozen=True):
     """Why: the registered tag, the line of the profile (0 when a default speaks), the words, and what it leads to."""
 
     tag: str
@@ -34,8 +34,7 @@ class Reason:
     outcome: Outcome
 
 
-@dataclass(frozen=True, slots=True)
-class Judgement:
+class Judgement(Struct, frozen=True):
     """One node's judgement of one spend under one profile.
 
     `reasons` holds all of them, strictest first. `booking` is what a partial signature must book, in the same step;

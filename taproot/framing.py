@@ -5,7 +5,8 @@ maps also serve as a second reading, which the library's reading must match.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from taproot.refusals import PsbtRefused
 from taproot.spend import MAX_MONEY_SATS
@@ -29,8 +30,7 @@ _IN_OUTPUT_INDEX = b"\x0f"
 Map = dict[bytes, bytes]
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Struct, frozen=True):
     """A PSBT as maps of raw keys to raw values.
 
     `unsigned_tx` is what a version 0 PSBT carries, else None. `outpoints` are the coins spent, 36 bytes each.

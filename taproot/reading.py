@@ -7,9 +7,10 @@ the truth would have been harmless: whoever built the PSBT is mistaken about thi
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from hashlib import sha256
 from typing import TYPE_CHECKING
+
+from msgspec import Struct
 
 from taproot.derivations import claimed_path, claims_wallet
 from taproot.framing import Frame, Map, read_frame
@@ -49,8 +50,7 @@ TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
 """What whoever signs last may have put into a PSBT that comes back: a signature, or a finished witness."""
 
 
-@dataclass(frozen=True, slots=True)
-class Document:
+class Document(Struct, frozen=True):
     """A PSBT that has been read but not judged: the library's reading and the transaction both readings give."""
 
     psbt: Psbt
@@ -66,8 +66,7 @@ further away would move the addresses that are watched out of everybody's sight.
 """
 
 
-@dataclass(frozen=True, slots=True)
-class _Door:
+class _Door(Struct, frozen=True):
     """Whose PSBT it must be, by which recovery leaf it spends, and how far ahead to look."""
 
     wallet: PublicWallet

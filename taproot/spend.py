@@ -4,8 +4,9 @@ Nothing here touches a library or computes more than a sum. `policy` judges thes
 are made from the same values, so that what was judged is what gets signed.
 """
 
-from dataclasses import dataclass
 from enum import Enum
+
+from msgspec import Struct
 
 from curve import Tweak
 
@@ -25,8 +26,7 @@ class Network(Enum):
     REGTEST = "regtest"
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class OutPoint:
+class OutPoint(Struct, frozen=True, order=True):
     """One output of an earlier transaction. `txid` is 32 bytes in internal order: as hashed, not as shown."""
 
     txid: bytes
@@ -36,8 +36,7 @@ class OutPoint:
         return f"{self.txid[::-1].hex()}:{self.vout}"
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class WalletPath:
+class WalletPath(Struct, frozen=True, order=True):
     """Which of the wallet's addresses: branch 0 receives, branch 1 takes change."""
 
     branch: int
@@ -56,8 +55,7 @@ def node_of(payee: bytes) -> bytes:
     return payee[1:] if len(payee) == 34 and payee.startswith(NODE) else b""
 
 
-@dataclass(frozen=True, slots=True)
-class Invoice:
+class Invoice(Struct, frozen=True):
     """A Lightning invoice (BOLT 11) that the node `payee` (33 bytes) signed. Nothing proves its `words`.
 
     `amount_sats` is rounded up, and 0 where it names none.
@@ -73,8 +71,7 @@ class Invoice:
     words: str
 
 
-@dataclass(frozen=True, slots=True)
-class Swap:
+class Swap(Struct, frozen=True):
     """Coins that a provider takes with an invoice's preimage, or the wallet takes back from block `timeout` on.
 
     Attributes:
@@ -92,16 +89,14 @@ class Swap:
     is_joint: bool = True
 
 
-@dataclass(frozen=True, slots=True)
-class Unproven:
+class Unproven(Struct, frozen=True):
     """Why an output that says it is a swap is none: a policy's tag without `policy-`, and a sentence."""
 
     code: str
     text: str
 
 
-@dataclass(frozen=True, slots=True)
-class SpendInput:
+class SpendInput(Struct, frozen=True):
     """A coin to be spent. `path` is set exactly if the wallet itself derives `script_pubkey`.
 
     A coin that was locked in a swap has that in `refund`, and the path of the wallet's key in it.
@@ -116,8 +111,7 @@ class SpendInput:
     refund: Swap | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class SpendOutput:
+class SpendOutput(Struct, frozen=True):
     """A payment or change. `path` is set exactly if the wallet itself derives `script_pubkey`.
 
     `claims_wallet` says that the PSBT calls the output the wallet's own; that alone proves nothing.
@@ -145,8 +139,7 @@ class SpendOutput:
         return self.script_pubkey if self.swap is None else NODE + self.swap.invoice.payee
 
 
-@dataclass(frozen=True, slots=True)
-class LeafFacts:
+class LeafFacts(Struct, frozen=True):
     """By which recovery leaf a spend is to be made: its name, its lock time, and how many keys of how many sign.
 
     `older` and `after` are as in `taproot.Leaf`; 0 where there is no such lock.
@@ -159,8 +152,7 @@ class LeafFacts:
     keys: int
 
 
-@dataclass(frozen=True, slots=True)
-class Spend:
+class Spend(Struct, frozen=True):
     """Everything a transaction would do. All inputs are the wallet's own: others are refused on reading.
 
     `signed_vsize` is the size the signed transaction will have: exact, since each signature is 64 bytes (65 where
@@ -225,8 +217,7 @@ class Spend:
         return sum(output.amount_sats for output in self.change_outputs)
 
 
-@dataclass(frozen=True, slots=True)
-class TapLeaf:
+class TapLeaf(Struct, frozen=True):
     """A script leaf as one input spends it.
 
     Attributes:
@@ -243,8 +234,7 @@ class TapLeaf:
     needed: int
 
 
-@dataclass(frozen=True, slots=True)
-class SigningTask:
+class SigningTask(Struct, frozen=True):
     """One input to sign: the message, and how the wallet's key becomes the key that signs it.
 
     Applying `tweaks` in order to the key that signs (that of the key path, or of a leaf with one key) gives the key
@@ -265,8 +255,7 @@ class SigningTask:
         return b"" if self.leaf is None else self.leaf.hash
 
 
-@dataclass(frozen=True, slots=True)
-class SignedTransaction:
+class SignedTransaction(Struct, frozen=True):
     """A complete, verified transaction, ready to broadcast. `txid` is in internal order."""
 
     tx: bytes
@@ -278,8 +267,7 @@ class SignedTransaction:
         return self.txid[::-1].hex()
 
 
-@dataclass(frozen=True, slots=True)
-class FinalTransaction(SignedTransaction):
+class FinalTransaction(SignedTransaction, frozen=True):
     """The same with the finished PSBT, which takes longer to make than the transaction."""
 
     psbt: bytes

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from hashlib import sha256
+
+from msgspec.structs import replace
 
 from taproot.framing import Cursor, Map, read_frame, sized, write_frame
 from taproot.invoices import NotProven, read_invoice

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from itertools import combinations
+
+from msgspec import Struct
 
 from policy.quorum import Conditions, Seat
 
@@ -12,8 +13,7 @@ MAX_SEARCHED = 8
 """With no more candidates than this every set is tried before saying that there is none."""
 
 
-@dataclass(frozen=True, slots=True)
-class Candidate:
+class Candidate(Struct, frozen=True):
     """A node that is ready: its seat in a quorum, its conditions on its fellow signers, and whom it doubts."""
 
     node: bytes

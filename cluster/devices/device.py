@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from typing import ClassVar, TypedDict, Unpack
+
+from msgspec.structs import replace
 
 from cluster.devices.failover import Turning
 from cluster.errors import one_line

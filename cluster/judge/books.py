@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import reduce
 
+from msgspec import structs
+
 from cluster.records.chain import Body
 from cluster.records.clocks import SpendsMoved
 from cluster.records.journal import SignedKept, read
@@ -159,12 +161,12 @@ class _Older:
 
 def _moved(booking: Booking, moved: SpendsMoved) -> Booking:
     if moved.by_ms and moved.since_ms <= booking.at_ms <= moved.until_ms:
-        return replace(booking, at_ms=booking.at_ms + moved.by_ms)
+        return structs.replace(booking, at_ms=booking.at_ms + moved.by_ms)
     return booking
 
 
 def _by_the_hour(booking: Booking, ahead_ms: int) -> Booking:
-    return replace(booking, at_ms=booking.at_ms - ahead_ms) if ahead_ms else booking
+    return structs.replace(booking, at_ms=booking.at_ms - ahead_ms) if ahead_ms else booking
 
 
 def _booking(kept: Body) -> Booking:

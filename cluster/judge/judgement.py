@@ -7,8 +7,9 @@ package, and a test may make it otherwise.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Protocol
+
+from msgspec import Struct
 
 from cluster.judge.chain_news import ChainNews
 from cluster.judge.frozen import Holds
@@ -29,8 +30,7 @@ from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, Seat
 
 
-@dataclass(frozen=True, slots=True)
-class Judgement:
+class Judgement(Struct, frozen=True):
     """What this node thinks of one request, now.
 
     `codes` are policy tags and may leave the node; `reasons` are in words and stay. `conditions` are those on the
@@ -88,8 +88,7 @@ class Judgement:
         return tuple(tag for tag, _ in self.conditions.faults(quorum))
 
 
-@dataclass(frozen=True, slots=True)
-class OwnerWord:
+class OwnerWord(Struct, frozen=True):
     """The owner's answer to a spend: when by the policy clock, and whether with the asking device's number.
 
     `unlocked` says that it came without the passphrase, from an unlocked terminal.
@@ -101,8 +100,7 @@ class OwnerWord:
     unlocked: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class PersonWord:
+class PersonWord(Struct, frozen=True):
     """What a person (identity key, 32 bytes) signed about a spend, and when that came by the policy clock."""
 
     identity: bytes
@@ -110,8 +108,7 @@ class PersonWord:
     at_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class Words:
+class Words(Struct, frozen=True):
     """All that was said of one spend at this node, and since when (on the policy clock) it waits, if it does."""
 
     owner: OwnerWord | None = None

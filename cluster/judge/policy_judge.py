@@ -7,7 +7,8 @@ and a node without any refuses everything.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+
+from msgspec.structs import replace
 
 from cluster.judge.books import Books
 from cluster.judge.chain_news import ChainNews, facts_for

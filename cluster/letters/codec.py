@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Protocol, TypeVar
 
 import msgspec
+from msgspec import Struct
 from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
@@ -61,8 +62,7 @@ class _Frame(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields
     body: msgspec.Raw
 
 
-@dataclass(frozen=True, slots=True)
-class Letter:
+class Letter(Struct, frozen=True):
     """A letter whose form and signature are good, with the bytes that were signed."""
 
     header: Header

@@ -5,7 +5,7 @@ Its holder can prove that the chain had come so far; so a node that lost records
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from cluster.letters.codec import BadLetter, Letter, open_inner
 from cluster.letters.kinds import Heartbeat, Kind, SignedLetter, Verdict
@@ -14,8 +14,7 @@ KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 """The kinds of letters that say where their maker's chain stands."""
 
 
-@dataclass(frozen=True, slots=True)
-class Statement:
+class Statement(Struct, frozen=True):
     """Where a node's chain stood as it said so: the `height`-th record had hash `head`, in this `lineage`.
 
     `deeds` is None where the letter does not tell.

@@ -6,13 +6,12 @@ before it sends `say`: because both arrive at once, sending before writing canno
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from cluster.records.chain import Record
 
 
-@dataclass(frozen=True, slots=True)
-class Now:
+class Now(Struct, frozen=True):
     """One reading of the clocks, in milliseconds: `wall_ms` since 1970, `monotonic_ms` since any fixed start.
 
     `asleep_ms` is how long the machine has slept since then, which the monotonic clock leaves out; 0 where the system
@@ -24,8 +23,7 @@ class Now:
     asleep_ms: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Outgoing:
+class Outgoing(Struct, frozen=True):
     """A signed letter and the identity key (32 bytes) of the one it is for."""
 
     addressee: bytes
@@ -33,8 +31,7 @@ class Outgoing:
     signature: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Question:
+class Question(Struct, frozen=True):
     """Something the owner must answer: the id it binds (32 bytes), what is asked, in words, and until when."""
 
     subject: bytes
@@ -43,8 +40,7 @@ class Question:
     expires_at_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class Notice:
+class Notice(Struct, frozen=True):
     """Something the owner is told, without an answer: what it is about (a request, a node; 32 bytes), and in words.
 
     `code` is empty where a policy wants it told; otherwise it is the code of an alarm.
@@ -56,8 +52,7 @@ class Notice:
     code: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Step:
+class Step(Struct, frozen=True):
     """Everything one event brought: `remember` is committed first, then `say` is sent, then `ask` is shown.
 
     `notify` is shown with it. `wake_at_ms` is on the monotonic clock; None means that nothing is due.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from msgspec.structs import replace
 
 from cluster.judge.judgement import Words
 from cluster.judge.policy_judge import PolicyJudge

@@ -8,7 +8,9 @@ approves nothing; a statement of its own beyond or beside its chain puts it into
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
 
 from cluster.judge.judgement import Judge, Judgement
 from cluster.letters.codec import BadLetter, Letter

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
 
 from cluster.judge.judgement import Judgement, Words
 from cluster.judge.policy_judge import PolicyJudge

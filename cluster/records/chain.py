@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from msgspec import Struct
 
@@ -17,8 +16,7 @@ NO_WALLET = bytes(32)
 """The wallet id of records that are about no one wallet."""
 
 
-@dataclass(frozen=True, slots=True)
-class Record:
+class Record(Struct, frozen=True):
     """One thing to remember: a kind (short ASCII), the wallet it is about (32 bytes) and an encoded body."""
 
     kind: str
@@ -41,8 +39,7 @@ def record_hash(prev: bytes, height: int, record: Record) -> bytes:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Head:
+class Head(Struct, frozen=True):
     """Where a chain of records stands: how many there are, and the hash of the last."""
 
     height: int = 0
@@ -62,8 +59,7 @@ class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     at_ms: Millis
 
 
-@dataclass(frozen=True, slots=True)
-class Anchored:
+class Anchored(Struct, frozen=True):
     """What the anchor beside the database said at the start: the head it vouches for, or why it says nothing."""
 
     head: Head | None = None

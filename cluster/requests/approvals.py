@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Set
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from cluster.letters.codec import BadLetter, Letter, open_inner
 from cluster.letters.kinds import (
@@ -39,8 +40,7 @@ CLOCK_SKEW_MS = 2 * 60_000
 """How far two honest clocks may differ."""
 
 
-@dataclass(frozen=True, slots=True)
-class Approval:
+class Approval(Struct, frozen=True):
     """One signer of an order: a genuine approval and the nonces it goes with.
 
     `signed` is the session that an offline node has signed with them already; zeros for any other node.

@@ -6,6 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
+from msgspec import Struct
+
 from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.kinds import (
     MAX_INPUTS,
@@ -167,8 +169,7 @@ class Subject:
         return receive, change
 
 
-@dataclass(frozen=True, slots=True)
-class Signed:
+class Signed(Struct, frozen=True):
     """How a request was signed: by whom, and the signatures of each task as `taproot.finish` takes them."""
 
     signatures: tuple[tuple[bytes, ...], ...]

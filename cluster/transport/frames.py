@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from cluster.transport.profile import MAX_FRAME_BYTES
 
@@ -19,8 +19,7 @@ class Oversize(ValueError):
     """A letter is too large to be sent, or its signature is not 64 bytes."""
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Struct, frozen=True):
     """A letter as it arrived, and the transport key (32 bytes) of the connection that brought it."""
 
     peer: bytes

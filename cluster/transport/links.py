@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Protocol
 
 import zmq
+from msgspec import Struct
 
 from cluster.transport.dialer import NodeEndpoint
 from cluster.transport.listener import CoordinatorEndpoint
@@ -17,8 +17,7 @@ Pollable = zmq.Socket[bytes] | int
 """What a driver waits for: a socket of ZeroMQ, or any descriptor."""
 
 
-@dataclass(frozen=True, slots=True)
-class Arrived:
+class Arrived(Struct, frozen=True):
     """A letter, and the identity key that belongs to the connection that brought it."""
 
     sender: bytes

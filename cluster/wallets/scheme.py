@@ -8,8 +8,9 @@ which leaf, is not a scheme's matter but that of `cluster.wallets.routes`.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Protocol
+
+from msgspec import Struct
 
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import Charter
@@ -35,8 +36,7 @@ class KeygenTrouble(Exception):
         self.investigate = investigate
 
 
-@dataclass(frozen=True, slots=True)
-class Signer:
+class Signer(Struct, frozen=True):
     """One signer of a session: its participant index and its public nonces (66 bytes), one per signing task.
 
     Where signing needs no nonces there are none.

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from enum import Enum
+from functools import cached_property
+
+from msgspec import Struct
 
 from taproot import OutPoint
 
@@ -11,14 +13,13 @@ EVER_MS = -(2**63)
 """A start before all others: whatever was booked counts."""
 
 
-@dataclass(frozen=True, slots=True)
-class Booking:
+class Booking(Struct, frozen=True, dict=True):
     """One signed spend: what leaves with it (fee included), when by the policy clock, and which coins it uses.
 
     `payments` are the script and the amount of each output to others, `initiator` who asked, `height` the height
     of the chain as known at that time (None where it was not). `grant` and `intent` are the 32-byte ids of what it
     was signed under, empty where it was not. `by_others`: this node did not sign it, so it counts in each total and
-    vouches for nobody. `paid_sats` is what each script receives in all.
+    vouches for nobody.
     """
 
     spend_id: bytes
@@ -32,8 +33,6 @@ class Booking:
     grant: bytes = b""
     intent: bytes = b""
     by_others: bool = False
-    # Made once: a spend may pay a thousand scripts, and every limit per recipient asks for each of them.
-    paid_sats: dict[bytes, int] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         if not self.outpoints or self.leaving_sats < 0:
@@ -43,14 +42,17 @@ class Booking:
             raise ValueError("a fee and payments are not negative, and together no more than what leaves")
         if len(self.grant) not in {0, 32} or len(self.intent) not in {0, 32}:
             raise ValueError("a grant and an intent have ids of 32 bytes")
+
+    @cached_property
+    def paid_sats(self) -> dict[bytes, int]:
+        """What each script receives in all. A spend may pay a thousand, and each limit per recipient asks for all."""
         sums: dict[bytes, int] = {}
         for script, amount in self.payments:
             sums[script] = sums.get(script, 0) + amount
-        object.__setattr__(self, "paid_sats", sums)
+        return sums
 
 
-@dataclass(frozen=True, slots=True)
-class Booked:
+class Booked(Struct, frozen=True):
     """A booking and the one outpoint it stands under."""
 
     booking: Booking
@@ -66,8 +68,7 @@ class Party(Enum):
     GRANT = "grant"
 
 
-@dataclass(frozen=True, slots=True)
-class Scope:
+class Scope(Struct, frozen=True):
     """Whose spends a total is about: all, those that pay a script, that someone asked for, or under a grant.
 
     What a spend costs depends on it: a recipient's part is what it receives, a grant's is what is paid without the
@@ -124,8 +125,7 @@ WALLET = Scope(Party.WALLET)
 """All spends."""
 
 
-@dataclass(frozen=True, slots=True)
-class Usage:
+class Usage(Struct, frozen=True):
     """What a window holds: sums that count, how many spends can all confirm at most, how many scripts are paid.
 
     Of spends that replace one another the largest sum and the largest fee count; all their recipients do.

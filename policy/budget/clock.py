@@ -13,7 +13,9 @@ it runs ahead. So everything stays as old as it is, and nothing is refilled twic
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 SLACK_MS = 2 * 60_000
 """How far the wall clock may run ahead of the anchor plus the monotonic time elapsed."""
@@ -23,8 +25,7 @@ SPREAD_MS = 4 * SLACK_MS
 of two peers may differ by as much. If they could part by more, having each confirmed in turn would make time."""
 
 
-@dataclass(frozen=True, slots=True)
-class ClockReading:
+class ClockReading(Struct, frozen=True):
     """The hour by the policy's clock, and whether the wall clock claims another that nobody has confirmed yet.
 
     `sworn` says that its owner alone set it back from what was settled before.
@@ -40,8 +41,7 @@ class ClockReading:
         return self.in_doubt or self.sworn
 
 
-@dataclass(frozen=True, slots=True)
-class Hour:
+class Hour(Struct, frozen=True):
     """How far the policy's time runs ahead of the hour, as it was confirmed last.
 
     `bound_ms` is how far it did when that was settled: an hour plus this much is a time that has surely passed. The
@@ -58,8 +58,7 @@ NO_HOUR = Hour()
 """Nobody has confirmed any hour yet."""
 
 
-@dataclass(frozen=True, slots=True)
-class PolicyClock:
+class PolicyClock(Struct, frozen=True):
     """What is known about time: the last policy time, the anchor it is measured from, the doubt, and the hour.
 
     `confirmed` says that peers or the owner confirmed the anchor; after a start nobody has yet, and then no slack is

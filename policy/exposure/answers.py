@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import product
 
+from msgspec import structs
+
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
@@ -133,7 +135,7 @@ def facts_for(
     return Facts(
         spend,
         _SPEND_ID,
-        replace(wallet, network=member.profile.network, me=member.role),
+        structs.replace(wallet, network=member.profile.network, me=member.role),
         initiator=now.client,
         initiator_roles=now.roles,
         clock=ClockReading(now.now_ms, in_doubt=False),
@@ -181,12 +183,12 @@ def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[
     now_ms = plain.clock.now_ms
     changes = plain
     if need.owner:
-        changes = replace(changes, owner_said=OwnerSaid(True, now_ms, matched=True))
+        changes = structs.replace(changes, owner_said=OwnerSaid(True, now_ms, matched=True))
     if need.people:
-        changes = replace(changes, people=_people(member.profile, now_ms))
+        changes = structs.replace(changes, people=_people(member.profile, now_ms))
     if need.grant:
         grant = Grant(b"\x02" * 32, place.script, 2**62, now_ms + _FAR_MS, 2**40, made_at_ms=now_ms)
-        changes = replace(changes, grants=(grant,))
+        changes = structs.replace(changes, grants=(grant,))
     yield from waited(member.profile, changes) if need.wait else (changes,)
 
 
@@ -195,7 +197,7 @@ def waited(profile: Profile, facts: Facts) -> Iterator[Facts]:
     tiers = [tier for layer in layers(profile) for tier in layer.tiers]
     now_ms = 0 if facts.clock is None else facts.clock.now_ms
     for delay in sorted({tier.then.wait.delay_ms for tier in tiers if tier.then.wait is not None}):
-        yield replace(facts, waiting_since_ms=now_ms - delay)
+        yield structs.replace(facts, waiting_since_ms=now_ms - delay)
 
 
 def _people(profile: Profile, now_ms: int) -> tuple[PersonSaid, ...]:

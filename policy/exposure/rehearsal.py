@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from msgspec import structs
+
 from policy.budget.book import Book
 from policy.exposure.answers import Member, facts_for, waited
 from policy.exposure.bands import Quorum, satisfied
@@ -100,13 +102,15 @@ class Rehearsal:
         # Where a rule names a coin it must be that one; else each payment has its own.
         outpoint = OutPoint(payment.number.to_bytes(32, "big"), 0)
         named = payment.now.coin != Circumstance(0).coin
-        coin = coin if named else replace(coin, outpoint=outpoint)
+        coin = coin if named else structs.replace(coin, outpoint=outpoint)
         number = payment.number.to_bytes(32, "little")
         intent = None if plain.intent is None else replace(plain.intent, id=number, outpoint=coin.outpoint)
         # A thief may hold any number of clients, except where a rule names the one that asks.
         client = f"client-{payment.number}" if payment.now.client == "client" else payment.now.client
-        plain = replace(plain, initiator=client)
-        facts = replace(plain, spend=replace(plain.spend, inputs=(coin,)), spend_id=number, intent=intent)
+        plain = structs.replace(plain, initiator=client)
+        facts = structs.replace(
+            plain, spend=structs.replace(plain.spend, inputs=(coin,)), spend_id=number, intent=intent
+        )
         return (facts, *waited(member.profile, facts))
 
 

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
+from msgspec import Struct
+
 from policy.judging.facts import Facts
 from policy.profile.profile import Clause, Profile
 from policy.profile.read_values import Context, read_bool, read_unit
@@ -27,8 +29,7 @@ WHEN = "when"
 LIMITS = "limits"
 
 
-@dataclass(frozen=True, slots=True)
-class Said:
+class Said(Struct, frozen=True):
     """What a condition says of a spend: whether it holds (None: that cannot be decided), and the fact in words."""
 
     holds: bool | None

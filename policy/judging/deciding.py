@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from policy.judging import tags
 from policy.judging.facts import Facts
@@ -15,8 +15,7 @@ from policy.quorum import NO_DEMANDS, Conditions
 from policy.verdict import Outcome, Reason
 
 
-@dataclass(frozen=True, slots=True)
-class Decided:
+class Decided(Struct, frozen=True):
     """What one tier leads to: its reasons, its demands, and what must be remembered with a signature."""
 
     reasons: tuple[Reason, ...]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
@@ -13,8 +14,7 @@ from policy.judging.intents import Intent
 from taproot import Locks, Network, OutPoint, Spend
 
 
-@dataclass(frozen=True, slots=True)
-class WalletFacts:
+class WalletFacts(Struct, frozen=True):
     """The wallet as this node's own records have it.
 
     `known` says that its keygen is complete. `next_index` holds the first unused index of branch 0 and of branch 1,
@@ -52,8 +52,7 @@ class WalletFacts:
         return self.roles if self.way is None else self.way.roles
 
 
-@dataclass(frozen=True, slots=True)
-class WayFacts:
+class WayFacts(Struct, frozen=True):
     """The way by which a spend is to be made: the wallet's ordinary one, or a recovery leaf.
 
     `leaf` is its name, "" for the ordinary way. `approvals` is how many nodes sign at least, `most` how many can sign
@@ -68,16 +67,14 @@ class WayFacts:
     outsiders: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class CoinFacts:
+class CoinFacts(Struct, frozen=True):
     """Where a coin stands in the chain: its block's height and time, or None where it is not in a block."""
 
     height: int | None
     at_ms: int | None
 
 
-@dataclass(frozen=True, slots=True)
-class ChainFacts:
+class ChainFacts(Struct, frozen=True):
     """The chain as a source that this node trusts tells it; `where` names the source."""
 
     tip_height: int
@@ -87,8 +84,7 @@ class ChainFacts:
     where: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class PersonSaid:
+class PersonSaid(Struct, frozen=True):
     """What a person of the roster signed about this very spend, and when that arrived by the policy clock."""
 
     name: str
@@ -97,8 +93,7 @@ class PersonSaid:
     at_ms: int
 
 
-@dataclass(frozen=True, slots=True)
-class OwnerSaid:
+class OwnerSaid(Struct, frozen=True):
     """The owner's standing answer to this very spend: when, by the policy clock, and with the right number or not.
 
     `unlocked` says that it came from an unlocked terminal, without the passphrase.
@@ -110,8 +105,7 @@ class OwnerSaid:
     unlocked: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Facts:
+class Facts(Struct, frozen=True):
     """Everything about one request at this moment. None stands for a fact that has no source here.
 
     `initiator` is the client that asks, `initiator_person` the person it belongs to ("" if nobody's) with their

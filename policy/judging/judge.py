@@ -9,9 +9,11 @@ with it: both give their reasons, and the stricter wins.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 from functools import reduce
 from itertools import islice
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from policy.judging import tags
 from policy.judging.condition import Said
@@ -30,8 +32,7 @@ MAX_FINDINGS = 16
 """How many faults a rule names at most: a spend may have one in each of a thousand outputs, and reasons are kept."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Layer:
+class _Layer(Struct, frozen=True):
     """What one profile, without its base, says; `decided` holds what each tier that counts leads to."""
 
     reasons: tuple[Reason, ...]
@@ -143,8 +144,7 @@ def _rules(profile: Profile, facts: Facts) -> list[Reason]:
     return reasons
 
 
-@dataclass(frozen=True, slots=True)
-class _Hit:
+class _Hit(Struct, frozen=True):
     """A deny rule that holds: why, and whether surely, or only because it cannot be decided."""
 
     text: str
@@ -173,8 +173,7 @@ def _hit(rule: Deny, profile: Profile, facts: Facts) -> _Hit | None:
     return _Hit(f"{text}; and {', '.join(lacking)}" if lacking else text, holds is True and excused is False)
 
 
-@dataclass(frozen=True, slots=True)
-class _Tiers:
+class _Tiers(Struct, frozen=True):
     """The first tier that surely fits; without one, why each does not; and those before it that might fit."""
 
     fitting: Tier | None

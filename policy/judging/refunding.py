@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import lru_cache
 
+from msgspec import structs
+
 from policy.judging.facts import Facts
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier, Written
@@ -32,7 +34,7 @@ def with_refund(
     asks_alike = everyday.asks_owner and refund.outcome is everyday.outcome is Outcome.ASK
     if refund.outcome > everyday.outcome or asks_alike:
         return everyday
-    return replace(refund, policy_digest=profile.digest, notices=everyday.notices)
+    return structs.replace(refund, policy_digest=profile.digest, notices=everyday.notices)
 
 
 @lru_cache(maxsize=8)

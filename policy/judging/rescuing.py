@@ -11,6 +11,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import lru_cache
 
+from msgspec import structs
+
 from policy.judging.facts import Facts
 from policy.profile.profile import Clause, Profile, RescueRule, Tier, Written
 from policy.profile.setting import FEE_MAX, SETTINGS
@@ -37,10 +39,10 @@ def with_rescue(profile: Profile, facts: Facts, judge: Callable[[Profile, Facts]
         return everyday
     if way is None:
         return everyday
-    rescue = judge(way, replace(facts, frozen="", grants=()))
+    rescue = judge(way, structs.replace(facts, frozen="", grants=()))
     if rescue.outcome > everyday.outcome:
         return everyday
-    return replace(
+    return structs.replace(
         rescue,
         policy_digest=profile.digest,
         notices=tuple(dict.fromkeys((*everyday.notices, *rescue.notices))),

@@ -8,7 +8,8 @@ A rule whose fact has no source here finds just that. Those that look at budgets
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from policy.judging.facts import Facts
 from policy.profile import wording
@@ -49,8 +50,7 @@ DUST_RATE_SATS_PER_VB = 3
 """Bitcoin Core's dust relay fee."""
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Struct, frozen=True):
     """What one rule objects to, and the line of the profile that says so (0: the built-in default)."""
 
     line: int

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from itertools import islice
+
+from msgspec import Struct
 
 from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Booking, Scope, Usage
@@ -56,8 +57,7 @@ def _fees(amount: int) -> str:
     return f"{sats(amount)} of fees"
 
 
-@dataclass(frozen=True, slots=True)
-class _Measure:
+class _Measure(Struct, frozen=True):
     """One thing that a window can limit: its limit in the rule, what of a usage counts, and how it is said."""
 
     limit: Callable[[Velocity], int | None]
@@ -148,8 +148,7 @@ def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
                 yield Scope.recipient(script), f" to {place(output)}"
 
 
-@dataclass(frozen=True, slots=True)
-class _Look:
+class _Look(Struct, frozen=True):
     """One measure of one window at this moment."""
 
     measure: _Measure

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from profiles.cases_base import Case
 from profiles.house import HOUR_MS, NO, NOW_MS, PROFILE, ROLES, YES, facts, person, wallet
+from worlds.values import replace
 
 from policy.judging.facts import OwnerSaid
 from policy.verdict import Outcome

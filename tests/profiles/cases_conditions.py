@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from profiles.cases_base import BY_LEAF, LEAF, TWO_COINS, Case, data, paying
 from profiles.house import (
@@ -21,6 +21,7 @@ from profiles.house import (
     person,
     spend,
 )
+from worlds.values import replace
 
 from policy.budget.clock import ClockReading
 from policy.judging.conditions import CONDITIONS

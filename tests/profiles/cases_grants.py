@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from profiles.cases_actions import then
 from profiles.cases_base import Case, head
 from profiles.house import FRIEND, HOUR_MS, NOW_MS, ROLES, STRANGER, book, booked, coin, facts, wallet
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.judging.facts import Facts

@@ -1,9 +1,8 @@
 """Of each tag of invoices and swaps: what passes it, and what it refuses."""
 
-from dataclasses import replace
-
 from profiles.cases_base import Case
 from profiles.house import NOW_MS, PROFILE, STRANGER, change, coin, facts, output, spend
+from worlds.values import replace
 
 from policy.judging.swapping import PROOFS
 from taproot.spend import Invoice, Network, Swap, Unproven

@@ -6,12 +6,12 @@ All values come from small sets, so that two of them are often equal, or only ju
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from datetime import UTC, timedelta, timezone
 from random import Random
 from typing import TypeVar
 
 from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, output, spend
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
+
+from worlds.values import replace
 
 from cluster.settings.files import parse_settings
 from cluster.settings.time_zones import zone_of

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from hypothesis import strategies as st
 from profiles.cases_conditions import ASKED, SIGNED, TOLD, tier
@@ -28,6 +27,7 @@ from profiles.house import (
     spend,
     wallet,
 )
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking

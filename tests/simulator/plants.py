@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 from unittest.mock import patch
 
 from simulator.simulated import Disk, Simulated
+from worlds.values import replace
 from worlds.world import TestIdentity
 
 from cluster.judge.policy_judge import PolicyJudge

@@ -12,7 +12,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
@@ -24,6 +24,7 @@ from simulator.simulated import AFTER, CLIENTS, OLDER, Kind, Prepared, Shape, Si
 from simulator.weather import WEATHERS, Liar, Network, weather
 from worlds.restarted import check_devices
 from worlds.twins import unlike
+from worlds.values import replace
 from worlds.wire import honest
 from worlds.world import Crash
 

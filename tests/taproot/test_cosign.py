@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from itertools import combinations
 from random import Random
 
@@ -13,6 +12,7 @@ from btclib_wallet.bip32 import BIP32KeyOrigin
 from btclib_wallet.psbt import Psbt
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from worlds.values import replace
 
 from curve import SecretScalar, schnorr_sign, tagged_hash, tweaked_secret
 from musig2 import BIP328_CHAIN_CODE, AggregateKey, KeyShare, SignerSession, key_sort

@@ -4,7 +4,6 @@ import json
 import os
 import re
 from collections import Counter
-from dataclasses import replace
 from pathlib import Path
 from random import Random
 
@@ -16,6 +15,7 @@ from ecc.curves import secp256k1
 from ecc.ecc.dsa import Sig
 from worlds.bitcoin_rules import core_accepts
 from worlds.swaps import PROVIDER, SHOP, claiming, invoice, locking, preimage, swap_for
+from worlds.values import replace
 
 from taproot import (
     NODE,

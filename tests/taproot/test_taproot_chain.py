@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from signers.lone_signer import LoneSigner
+from worlds.values import replace
 
 from cluster.demo.regtest import RegtestChain
 from cluster.errors import ChainError

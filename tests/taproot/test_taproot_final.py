@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import subprocess
 import sys
@@ -16,6 +15,7 @@ from conformance import bip328, bip341
 from conformance.vector_files import official, parameters, skip_without_official
 from signers.lone_signer import LoneSigner
 from worlds.psbt_mutations import WITNESS_UTXO, draft
+from worlds.values import replace
 
 import taproot.sighash
 from curve import schnorr_verify
@@ -119,8 +119,8 @@ def test_tasks_bind_the_spend_to_the_bytes() -> None:
     told.inputs[2].fields = {WITNESS_UTXO: (7).to_bytes(8, "little") + value[8:]}
     with pytest.raises(PsbtRefused, match="sighash-disagreement"):
         signing_tasks(told.write(), spend, WALLET)
-    coin = dataclasses.replace(spend.inputs[0], sighash_type=1)
-    other = dataclasses.replace(spend, inputs=(coin, *spend.inputs[1:]))
+    coin = replace(spend.inputs[0], sighash_type=1)
+    other = replace(spend, inputs=(coin, *spend.inputs[1:]))
     with pytest.raises(PsbtRefused, match="sighash-disagreement"):
         signing_tasks(psbt, other, WALLET)
 
@@ -136,12 +136,12 @@ def test_one_library_alone_is_not_believed(monkeypatch: pytest.MonkeyPatch) -> N
 
 def test_tweaks_that_lead_elsewhere_are_refused() -> None:
     psbt, spend = example(0)
-    coin = dataclasses.replace(spend.inputs[0], path=WalletPath(0, 1))
+    coin = replace(spend.inputs[0], path=WalletPath(0, 1))
     with pytest.raises(PsbtRefused, match="output-key"):
-        signing_tasks(psbt, dataclasses.replace(spend, inputs=(coin, *spend.inputs[1:])), WALLET)
-    coin = dataclasses.replace(spend.inputs[0], path=None)
+        signing_tasks(psbt, replace(spend, inputs=(coin, *spend.inputs[1:])), WALLET)
+    coin = replace(spend.inputs[0], path=None)
     with pytest.raises(PsbtRefused, match="foreign-input"):
-        signing_tasks(psbt, dataclasses.replace(spend, inputs=(coin, *spend.inputs[1:])), WALLET)
+        signing_tasks(psbt, replace(spend, inputs=(coin, *spend.inputs[1:])), WALLET)
 
 
 @skip_without_official("bip341")

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 import wallycore
 from signers.lone_signer import LoneSigner
 from worlds.psbt_mutations import OUT_TAP_DERIVATION, TAP_DERIVATION, draft
+from worlds.values import replace
 
 from taproot import (
     CHANGE,
@@ -78,7 +77,7 @@ def test_a_spend_is_read(version: int, sighash_type: int | None) -> None:
 
 def test_both_versions_say_the_same() -> None:
     zero, two = read_spend(example(0), WALLET), read_spend(example(2), WALLET)
-    assert dataclasses.replace(zero, psbt_version=2) == two
+    assert replace(zero, psbt_version=2) == two
     assert signing_tasks(example(0), zero, WALLET) == signing_tasks(example(2), two, WALLET)
 
 

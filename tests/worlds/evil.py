@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import msgspec
+from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import START_MS, World
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 
 import msgspec
 from worlds.evil import resigned
+from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import World
 

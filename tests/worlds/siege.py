@@ -7,7 +7,6 @@ that nothing which one attack leaves behind helps or hinders the next.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from itertools import combinations
 from typing import TypeVar
 
@@ -16,6 +15,7 @@ from profiles.shipped import ENTERPRISE, file_of, texts
 from signers.lone_signer import funding_tx
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.policed import PolicedWorld
+from worlds.values import replace
 from worlds.watch import Watch
 from worlds.world import TestIdentity
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 import msgspec
 import pytest
@@ -13,6 +12,7 @@ from worlds.losing import asks, codes, is_final, lose, txids
 from worlds.outside import Outsiderly
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import World
 

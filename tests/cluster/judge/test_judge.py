@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from worlds.policed import PolicedWorld, kept_policy
 from worlds.spends import payment
+from worlds.values import replace
 
 from cluster.cli.setup import make_part
 from cluster.errors import StateError

@@ -364,7 +364,7 @@ and `test_people.py` (a person's no) tell in whole stories."""
 
 def test_every_part_is_flipped() -> None:
     kinds = {"velocity": Velocity, "deny": Deny, "ask": Ask, "wait": Wait, "quorum": Conditions}
-    parts = {f"{name}.{field.name}" for name, kind in kinds.items() for field in fields(kind)}
+    parts = {f"{name}.{field}" for name, kind in kinds.items() for field in kind.__annotations__}
     assert parts - ELSEWHERE <= set(PART_FLIPS)
     assert not ELSEWHERE & set(PART_FLIPS)
     assert {field.name for field in fields(Clause)} == {"key", "value", "line"}

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.values import replace
 
 from cluster.judge.judgement import NOTHING_SAID
 from cluster.judge.policy_judge import PolicyJudge

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from shutil import rmtree
 
@@ -11,6 +10,7 @@ from msgspec import structs
 from worlds.audits import audited, datadirs, rewritten
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.values import replace
 
 from cluster.devices.client_views import SigningView
 from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 from worlds.cosigned import SCHEMES, CosignedWorld
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.outside import Outsiderly
+from worlds.values import replace
 from worlds.wire import Envelope, honest
 
 from cluster.letters.kinds import Decision, Kind, Order, SignedLetter, Verdict

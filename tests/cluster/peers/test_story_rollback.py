@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 import pytest
 from worlds.evil import EvilCoordinator
@@ -23,6 +22,7 @@ from worlds.older_disks import (
 )
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge
 

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import msgspec
 import pytest
 from worlds.evil import EvilCoordinator, resigned
 from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
+from worlds.values import replace
 from worlds.wire import Envelope, honest
 from worlds.world import World
 

@@ -6,10 +6,11 @@ same session is answered with other bytes.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import pytest
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.world import Crash, World
 
 from cluster.coordinator.coordinator import Coordinator

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import RESCUE, STRANGER, payment, sweep
+from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 

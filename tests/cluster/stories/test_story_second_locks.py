@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
-from msgspec.structs import replace
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.world import World
 
 from cluster.letters.codec import BadLetter, encode, open_letter, seal_letter
@@ -138,7 +136,7 @@ def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(
     signers, request_id = (one, two), subject.request_id
 
     def but(**changes: object) -> tuple[SigningTask, ...]:
-        return (dataclasses.replace(first, **changes), *tasks[1:])  # type: ignore[arg-type]
+        return (replace(first, **changes), *tasks[1:])  # type: ignore[arg-type]
 
     charters = [
         replace(wallet.charter, **change)
@@ -147,7 +145,7 @@ def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(
     names = [
         wallet.session_id(request_id, signers, tasks),
         wallet.session_id(bytes(32), signers, tasks),
-        *(dataclasses.replace(wallet, charter=c).session_id(request_id, signers, tasks) for c in charters),
+        *(replace(wallet, charter=c).session_id(request_id, signers, tasks) for c in charters),
         wallet.session_id(request_id, (one,), tasks),
         wallet.session_id(request_id, (one, Signer(2, two.pubnonces)), tasks),
         wallet.session_id(request_id, (one, Signer(1, two.pubnonces[::-1])), tasks),
@@ -159,7 +157,7 @@ def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(
         wallet.session_id(request_id, signers, but(tweaks=first.tweaks[:1])),
         wallet.session_id(request_id, signers, but(tweaks=first.tweaks[::-1])),
         wallet.session_id(request_id, signers, but(tweaks=(Tweak(first.tweaks[0].tweak, is_xonly=True),))),
-        wallet.session_id(request_id, signers, but(leaf=dataclasses.replace(leaf, hash=bytes(32)))),
+        wallet.session_id(request_id, signers, but(leaf=replace(leaf, hash=bytes(32)))),
         wallet.session_id(request_id, signers, but(leaf=None)),
     ]
     assert len(set(names)) == len(names)
@@ -174,15 +172,15 @@ def test_the_name_of_a_spend_binds_all_that_decides_where_money_goes() -> None:
     first = spend.inputs[0]
 
     def but(**changes: object) -> Spend:
-        inputs = (dataclasses.replace(first, **changes), *spend.inputs[1:])  # type: ignore[arg-type]
-        return dataclasses.replace(spend, inputs=inputs)
+        inputs = (replace(first, **changes), *spend.inputs[1:])  # type: ignore[arg-type]
+        return replace(spend, inputs=inputs)
 
     other = OutPoint(bytes(32), first.outpoint.vout)
     names = [
         spend_id(wallet.wallet_id, spend, ""),
         spend_id(bytes(32), spend, ""),
         spend_id(wallet.wallet_id, spend, "some"),
-        spend_id(wallet.wallet_id, dataclasses.replace(spend, unsigned_tx=spend.unsigned_tx + b"\0"), ""),
+        spend_id(wallet.wallet_id, replace(spend, unsigned_tx=spend.unsigned_tx + b"\0"), ""),
         spend_id(wallet.wallet_id, but(outpoint=other), ""),
         spend_id(wallet.wallet_id, but(outpoint=OutPoint(first.outpoint.txid, 9)), ""),
         spend_id(wallet.wallet_id, but(amount_sats=first.amount_sats + 1), ""),
@@ -200,13 +198,13 @@ def test_an_acknowledgement_is_of_all_that_a_member_computed(monkeypatch: pytest
     acks = tuple(making.acks[i] for i in range(3))
     assert wallet.acknowledged(acks)
     key, elsewhere = wallet.public.key, (b"\x01" * 4, ())
-    several = tuple(dataclasses.replace(one, origin=elsewhere) for one in key.participants)
-    moved = WalletKey(dataclasses.replace(key.key, origin=elsewhere), several)
-    named = dataclasses.replace(wallet.public, key=moved)
+    several = tuple(replace(one, origin=elsewhere) for one in key.participants)
+    moved = WalletKey(replace(key.key, origin=elsewhere), several)
+    named = replace(wallet.public, key=moved)
     for other in (
-        dataclasses.replace(wallet, charter=replace(wallet.charter, name="another")),
-        dataclasses.replace(wallet, recovery_data=wallet.recovery_data + b"\0"),
-        dataclasses.replace(wallet, public=named),
+        replace(wallet, charter=replace(wallet.charter, name="another")),
+        replace(wallet, recovery_data=wallet.recovery_data + b"\0"),
+        replace(wallet, public=named),
     ):
         assert not any(other.acknowledged_by(i, ack) for i, ack in enumerate(acks))
     for wrong in (acks[:2], (*acks, acks[0]), (acks[1], acks[0], acks[2]), (acks[0][:-1], *acks[1:]), ()):

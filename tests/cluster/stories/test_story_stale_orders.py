@@ -6,11 +6,12 @@ Each order is genuine, and would be obeyed in time: verdicts and nonces of two n
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import pytest
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import pytest
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.world import World
 
 from cluster.node.vault import NoncesGone, Vault

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from array import array
-from dataclasses import replace
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import Struct
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import EVER_MS, WALLET, Booking, Scope, Usage
@@ -433,7 +434,7 @@ def counting(thing: object, seen: dict[int, tuple[object, Any]]) -> Any:
             thing[key] = counting(value, seen)
     elif isinstance(thing, list) and thing and isinstance(thing[0], array):
         thing[:] = [counting(row, seen) for row in thing]
-    else:
+    elif not isinstance(thing, Struct):
         for name in getattr(type(thing), "__slots__", ()):
             object.__setattr__(thing, name, counting(getattr(thing, name), seen))
     return made

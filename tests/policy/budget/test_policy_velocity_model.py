@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import event
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from profiles.history import BERLIN, DAY, HOUR, NOW_MS, UTC, SlowBook, coin, facts, profile, script
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Scope, Usage

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import combinations
 from pathlib import Path
 from random import Random
@@ -13,6 +12,7 @@ from hypothesis import event, example, given
 from hypothesis import strategies as st
 from profiles import edits
 from profiles.house import decode
+from worlds.values import replace
 
 from cluster.settings.files import parse_settings, profile_of_text
 from policy.comparing.diff import Diff, Direction, compare

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from profiles.cases_actions import DIGEST, then
 from profiles.cases_base import deny
@@ -23,6 +21,7 @@ from profiles.house import (
     profile,
     wallet,
 )
+from worlds.values import replace
 
 from policy.budget.clock import ClockReading
 from policy.judging.facts import Facts, OwnerSaid

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
 from typing import Any
 
 import pytest
@@ -33,6 +32,7 @@ from profiles.house import (
     profile,
     spend,
 )
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
@@ -188,7 +188,7 @@ def test_the_limits_and_the_quorum_of_a_tier_that_might_fit_hold_too() -> None:
 @pytest.mark.parametrize("key", KEYS)
 def test_a_condition_that_fails_is_undecided(key: str) -> None:
     text = tier(f"when: {{{key}: {TOLD[key].value}}}\n    then: approve")
-    broken: dict[str, Any] = {field.name: Broken() for field in fields(Facts)}
+    broken: dict[str, Any] = {name: Broken() for name in Facts.__struct_fields__}
     made = profile(text)
     said = said_of(made.tiers[0].clauses[0], made, replace(facts(), **broken))
     assert said.holds is None

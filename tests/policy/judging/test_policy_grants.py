@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from itertools import combinations
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend, wallet
+from worlds.values import replace
 
 from cluster.settings.files import parse_settings
 from policy.budget.book import Book

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend
+from worlds.values import replace
 
 from cluster.settings.files import parse_settings
 from policy.budget.book import Book

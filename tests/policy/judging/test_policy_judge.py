@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from dataclasses import fields, replace
 from itertools import permutations
 from typing import Any
 
@@ -33,6 +32,7 @@ from profiles.house import (
     spend,
     wallet,
 )
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
@@ -384,7 +384,7 @@ def test_the_profile_that_uses_every_fact_approves() -> None:
     assert judge(USES_ALL, ALL_KNOWN).outcome is Outcome.APPROVE
 
 
-@pytest.mark.parametrize("name", [field.name for field in fields(Facts)])
+@pytest.mark.parametrize("name", Facts.__struct_fields__)
 def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
     change_: dict[str, Any] = {name: Broken()}
     if name in {"lockups", "open_swaps"}:  # only a swap rests on these
@@ -409,7 +409,7 @@ def test_a_rule_that_raises_refuses_citing_itself() -> None:
         )
         .replace("  amount:", "  fee: {min: 1sat}\n  pace: {min_blocks: 1}\n" + LIMITS + "  amount:")
     )
-    broken: dict[str, Any] = {field.name: Broken() for field in fields(Facts)}
+    broken: dict[str, Any] = {name: Broken() for name in Facts.__struct_fields__}
     found = judge(profile(text), Facts(**broken))
     assert found.outcome is Outcome.REFUSE
     # The first looks at no fact, the second only whether there is an intent.

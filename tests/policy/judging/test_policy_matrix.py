@@ -5,12 +5,12 @@ The tables are written by hand: an outcome, and the tag of the first reason, wit
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 from profiles.house import STRANGER, booked, change, coin, facts, output, spend, wallet
 from profiles.shipped import ENTERPRISE, PERSONAL, file_of, shipped
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 from hypothesis import event, given
 from hypothesis import strategies as st
 from profiles.strategies import WILD_SPENDS, any_facts, profiles, sane_spends, stricter
+from worlds.values import replace
 
 from policy.budget.clock import ClockReading
 from policy.judging.facts import Facts

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -23,6 +22,7 @@ from profiles.house import (
     profile,
     spend,
 )
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.comparing.diff import Direction, compare

@@ -1,7 +1,5 @@
 """Invoices in a policy: payees, heights, refunds, and what the commands about profiles make of them."""
 
-from dataclasses import replace
-
 import pytest
 from profiles.cases_grants import GRANT, INTENT
 from profiles.cases_swaps import ANYONE, GOOD, KEY, LIMITS, SWAPS, lockup, paying
@@ -21,6 +19,7 @@ from profiles.house import (
     wallet,
 )
 from profiles.shipped import NAMES, shipped
+from worlds.values import replace
 
 from cluster.cli.policy.allow import _payee
 from cluster.judge.profiles import Texts

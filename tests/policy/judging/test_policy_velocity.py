@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 import pytest
 from profiles.history import BERLIN, DAY, HOUR, NOW_MS, UTC, coin, facts, profile, script
+from worlds.values import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
