@@ -274,7 +274,10 @@ class Driver:
         except Oversize:
             self.oversize += 1
             return
-        self._transcript.said(outgoing.addressee, outgoing.letter, outgoing.signature, self._clock().wall_ms)
+        if not isinstance(self._transcript, NoTranscript):
+            self._transcript.said(
+                outgoing.addressee, outgoing.letter, outgoing.signature, self._clock().wall_ms
+            )
         held = self._held.get(outgoing.addressee)
         if not held and self._links.send(outgoing.addressee, outgoing.letter, outgoing.signature):
             return
@@ -283,9 +286,8 @@ class Driver:
         held.add(outgoing, self._clock().monotonic_ms)
 
     def _flush(self) -> None:
-        now_ms = self._clock().monotonic_ms
         for addressee in tuple(self._held):
-            self._held[addressee].flush(self._links, now_ms)
+            self._held[addressee].flush(self._links, self._clock().monotonic_ms)
             if not self._held[addressee]:
                 del self._held[addressee]
 

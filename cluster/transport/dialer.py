@@ -13,6 +13,7 @@ from nacl.bindings import crypto_scalarmult_base
 
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.frames import Frame, check_size, fits
+from cluster.transport.messages import send_message, take_message
 from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, prepare_dialling
 
 __all__ = ["LinkState", "NodeEndpoint"]
@@ -118,9 +119,8 @@ class NodeEndpoint:
         self._watch()
         taken: list[Frame] = []
         for _ in range(RECEIVE_AT_ONCE):
-            try:
-                parts = self._socket.recv_multipart(zmq.DONTWAIT)
-            except zmq.Again:
+            parts = [part.bytes for part in take_message(self._socket)]
+            if not parts:
                 break
             if self._admit(parts):
                 taken.append(Frame(self._server_key, parts[0], parts[1]))
@@ -138,7 +138,7 @@ class NodeEndpoint:
         if self._state is not LinkState.CONNECTED:
             self._watch()  # else `receive` does, each turn
         try:
-            self._socket.send_multipart([letter, signature], zmq.DONTWAIT)
+            send_message(self._socket, letter, signature)
         except zmq.Again:
             return False
         return True
@@ -176,12 +176,11 @@ class NodeEndpoint:
     def _watch(self) -> None:
         """Take in what the monitor saw, and rebuild the socket when it is refused or has gone silent."""
         for _ in range(RECEIVE_AT_ONCE):
-            try:
-                message = self._monitor.recv_multipart(zmq.DONTWAIT)
-            except zmq.Again:
+            message = take_message(self._monitor)
+            if not message:
                 break
             # zmq_socket_monitor: 16 bits of event, as this machine writes numbers. pyzmq's reader would bring asyncio.
-            self._take(int.from_bytes(message[0][:2], sys.byteorder))
+            self._take(int.from_bytes(message[0].bytes[:2], sys.byteorder))
         if self._state is not LinkState.CONNECTED and self._clock() >= self._rebuild_at:
             self._shut()
             self._open()

@@ -15,6 +15,7 @@ from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.dialer import RECEIVE_AT_ONCE
 from cluster.transport.doorkeeper import Doorkeeper, hang_up
 from cluster.transport.frames import Frame, check_size, fits
+from cluster.transport.messages import send_message, take_message
 from cluster.transport.profile import ROUTER_OPTIONS, check_endpoint, check_libzmq, patiently, prepare
 from cluster.transport.selfcheck import check_admission
 from cluster.transport.zap import AllowSet, ZapHandler
@@ -128,12 +129,12 @@ class CoordinatorEndpoint:
         self._waiting.clear()
         for _ in range(RECEIVE_AT_ONCE):
             try:
-                parts = self._socket.recv_multipart(zmq.DONTWAIT, copy=False)
-            except zmq.Again:
-                break
+                parts = take_message(self._socket)
             except zmq.ZMQError:
                 self.counters.malformed += 1
                 continue
+            if not parts:
+                break
             frame = self._admit(parts)
             if frame is not None:
                 taken.append(frame)
@@ -150,7 +151,7 @@ class CoordinatorEndpoint:
         check_size(letter, signature)
         for route in tuple(self._routes.get(peer, ())) if peer in self._allowed else ():
             try:
-                self._socket.send_multipart([route, letter, signature], zmq.DONTWAIT)
+                send_message(self._socket, route, letter, signature)
             except zmq.Again:
                 break
             except zmq.ZMQError:
