@@ -34,6 +34,7 @@ from cluster.letters.kinds import (
 )
 from cluster.letters.states import Told
 from cluster.machine.complaints import Complaints
+from cluster.machine.rest import SIGNING, Rest
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
@@ -102,6 +103,7 @@ class Coordinator:
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
         self.complaints = Complaints(roster)
         self.head = Head()
+        self._rest = Rest()
         self._chain = records
         for record, head in records.standing():
             with sense_made_of(record, head.height - 1):
@@ -163,16 +165,17 @@ class Coordinator:
 
     def _end(self, turn: Turn) -> Step:
         ticks = (
-            self.keygen.tick(turn),
+            self._rest.tick(self._wake_desks, turn),
             self.signing.tick(turn),
             self.people.tick(turn),
-            self._rebuilding.tick(turn),
-            self._drills.tick(turn),
             self._offline.tick(turn),
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
         return turn.step(min(wakes, default=None))
+
+    def _wake_desks(self, turn: Turn) -> tuple[int | None, ...]:
+        return self.keygen.tick(turn), self._rebuilding.tick(turn), self._drills.tick(turn)
 
     def _hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
@@ -185,6 +188,7 @@ class Coordinator:
         self._ear.check(opened.header, turn.now.wall_ms)
         started = self._presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
+            self._rest.disturb()
             self.keygen.greeted(sender, turn)
             self.signing.greeted(sender, turn)
             self.people.greeted(sender)
@@ -199,6 +203,8 @@ class Coordinator:
 
     def _handle(self, letter: Letter, role: str, turn: Turn) -> None:
         kind = letter.header.kind
+        if kind not in SIGNING:
+            self._rest.disturb()
         if isinstance(letter.body, Hello):
             self._hello(letter, letter.body, turn)
         elif kind is Kind.REQUEST:

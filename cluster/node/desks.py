@@ -10,6 +10,7 @@ from cluster.letters.codec import Ear, Identity, Letter, Mouth
 from cluster.letters.kinds import Kind
 from cluster.machine.complaints import Complaints
 from cluster.machine.courier import Courier
+from cluster.machine.rest import Rest
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
@@ -92,7 +93,16 @@ class Desks:
         self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self._reserving = ReserveDesk(self.signing, self.beats, self.policies.heard)
         self.courier = Courier()
-        self._desks: dict[int, _Desk] = {
+        self._desks = self._by_kind()
+        self.complaints = Complaints(roster)
+        self.head = Head()
+        self._hello_at_ms: int | None = None
+        self._last: Now | None = None
+        self._rest = Rest()
+        self._read_again()
+
+    def _by_kind(self) -> dict[int, _Desk]:
+        return {
             **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
             **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
             Kind.CLOCK_RELAY: self._clocks,
@@ -101,11 +111,6 @@ class Desks:
             Kind.SWAPS_RELAY: self._swaps,
             Kind.TRIAL_RELAY: self._trials,
         }
-        self.complaints = Complaints(roster)
-        self.head = Head()
-        self._hello_at_ms: int | None = None
-        self._last: Now | None = None
-        self._read_again()
 
     def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
         """Whether a start must read a record that is older than a snapshot."""

@@ -15,6 +15,7 @@ from cluster.letters.codec import BadLetter, Letter, open_letter
 from cluster.letters.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.letters.offline import BundleAsk, BundleTold, Reserve
 from cluster.machine.complaints import proof_in
+from cluster.machine.rest import SIGNING
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
 from cluster.node.desks import Desks
@@ -66,7 +67,7 @@ class Node(Desks):
             self.hear(sender, letter, signature, turn)
         except BadLetter as bad:
             self.complaints.add(sender, bad.code, turn, proof_in(sender, letter, signature, bad.code))
-        return self._end(turn)
+        return self._step(turn)
 
     def answer(self, answer: OwnerSays, now: Now, entropy: bytes) -> Step:
         """The owner speaks. Raises NothingToAnswer, with nothing changed, when there is nothing to answer."""
@@ -218,10 +219,32 @@ class Node(Desks):
         if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) > MAX_CLOCK_JUMP_MS:
             self.signing.forget_nonces()
             self.drills.forget_nonces()
+            self._rest.disturb()
         self._judge.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
+        """The end of an event that may concern every desk."""
+        self._rest.disturb()
+        return self._step(turn)
+
+    def _step(self, turn: Turn) -> Step:
         now = turn.now
+        if self._judge.clock_in_doubt:  # what is signed in doubt is marked so in the same commit
+            self._rest.disturb()
+        rest_due = self._rest.tick(self._wake_desks, turn)
+        due = self.signing.verdicts.tick(turn)
+        wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
+        if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
+            for coordinator in self._coordinators:
+                turn.tell(Kind.HELLO, coordinator, self._hello(turn))
+            if self.heads.speaks:
+                self.beats.say(self.heads.deeds, turn, self.chain.tip)
+            self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
+        self.heads.grow(turn.noted)
+        self.head = turn.head
+        return turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
+
+    def _wake_desks(self, turn: Turn) -> tuple[int | None, ...]:
         if self._clocks.tick(turn):
             gained_ms = self._clocks.confirm(turn, by_peers=True)
             self.policies.own.clock_vouched(gained_ms, turn)
@@ -239,21 +262,7 @@ class Node(Desks):
         self._holding.tick(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        due = self.signing.verdicts.tick(turn)
-        wakes = [] if due is None else [now.monotonic_ms + max(0, due - now.wall_ms)]
-        if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
-            for coordinator in self._coordinators:
-                turn.tell(Kind.HELLO, coordinator, self._hello(turn))
-            if self.heads.speaks:
-                self.beats.say(self.heads.deeds, turn, self.chain.tip)
-            self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
-        wakes.append(self._hello_at_ms)
-        change_due = self.policies.due(turn)
-        dues = (change_due, self._clocks.due(), self.freezes.due(turn), self.heads.due())
-        wakes += [when for when in dues if when is not None]
-        self.heads.grow(turn.noted)
-        self.head = turn.head
-        return turn.step(min(wakes))
+        return self.policies.due(turn), self._clocks.due(), self.freezes.due(turn), self.heads.due()
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(
@@ -285,6 +294,8 @@ class Node(Desks):
 
     def _handle(self, letter: Letter, turn: Turn) -> None:
         kind = letter.header.kind
+        if kind not in SIGNING:
+            self._rest.disturb()
         if isinstance(letter.body, Hello):
             if letter.body.protocol != PROTOCOL_VERSION or letter.body.schemes != SCHEMES:
                 raise BadLetter("version-mismatch", "the coordinator speaks other versions")
