@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import wallycore
 
 from curve import schnorr_verify
+from taproot.framing import Cursor, compact_size, sized
 from taproot.leaves import Leaf
 from taproot.reading import double_sha256, read_spend
 from taproot.refusals import PsbtRefused, faults_refused
@@ -84,11 +85,9 @@ def finish_transaction(spend: Spend, tasks: tuple[SigningTask, ...], signatures:
         PsbtRefused: "wrong-signature" or "wrong-final".
         ValueError: not as many signatures as are needed.
     """
-    from btclib.script import Witness
-
     witnesses = _witnesses(spend, tasks, signatures)
     with faults_refused("wrong-final", "transaction", "it cannot be finished"):
-        given = b"".join(bytes(Witness(list(witness)).serialize()) for witness in witnesses)
+        given = b"".join(compact_size(len(witness)) + b"".join(map(sized, witness)) for witness in witnesses)
         version, rest, lock_time = spend.unsigned_tx[:4], spend.unsigned_tx[4:-4], spend.unsigned_tx[-4:]
         tx = version + _WITH_WITNESSES + rest + given + lock_time
         _verify(tx, spend, tasks)
@@ -145,25 +144,37 @@ def _put_together(psbt: Psbt, witnesses: tuple[tuple[bytes, ...], ...]) -> tuple
 
 
 def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
-    """Verify a transaction as it will be broadcast, from its bytes.
+    """Verify a transaction as it will be broadcast, from its bytes, by our own reader and by wally's.
+
+    Without its witnesses it must be the very bytes that btclib found valid in `read_spend`.
 
     Raises:
         PsbtRefused: "wrong-final" or "wrong-signature".
     """
-    from btclib.tx import Tx
-
-    read = Tx.parse(tx)  # which asserts that it is valid
-    stripped = bytes(read.serialize(include_witness=False, check_validity=False))
+    stripped, stacks = _read_back(tx, spend)
     second = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)
     same = stripped == spend.unsigned_tx and double_sha256(stripped) == spend.txid
     if not same or bytes(wallycore.tx_get_txid(second)) != spend.txid:
         raise PsbtRefused("wrong-final", "transaction", "it is not the one that was signed")
     vsize = (3 * len(stripped) + len(tx) + 3) // 4  # BIP 141
-    same = bytes(read.serialize(include_witness=True, check_validity=False)) == tx
+    same = bytes(wallycore.tx_to_bytes(second, wallycore.WALLY_TX_FLAG_USE_WITNESS)) == tx
     if not same or not spend.signed_vsize <= vsize <= spend.most_vsize:
         raise PsbtRefused("wrong-final", "transaction", "it reads back differently")
-    for one, coin, task in zip(read.vin, spend.inputs, tasks, strict=True):
-        _verify_input(tuple(one.script_witness.stack), coin, task)
+    for stack, coin, task in zip(stacks, spend.inputs, tasks, strict=True):
+        _verify_input(stack, coin, task)
+
+
+def _read_back(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, ...]]]:
+    """A transaction of this spend's shape without its witnesses, and those (BIP 144); ValueError for other bytes."""
+    cursor = Cursor(tx, "transaction")
+    try:
+        version, marker, rest = cursor.take(4), cursor.take(2), cursor.take(len(spend.unsigned_tx) - 8)
+        stacks = [tuple(cursor.sized() for _ in range(cursor.compact_size())) for _ in spend.inputs]
+    except PsbtRefused as refused:
+        raise ValueError(str(refused)) from None
+    if marker != _WITH_WITNESSES or cursor.left != 4:
+        raise ValueError("it has another shape than the one that was signed")
+    return version + rest + cursor.take(4), stacks
 
 
 def _verify_input(stack: tuple[bytes, ...], coin: SpendInput, task: SigningTask) -> None:

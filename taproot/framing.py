@@ -60,10 +60,11 @@ class Cursor:
 
     def take(self, size: int) -> bytes:
         """The next `size` bytes. Refused if there are fewer."""
-        if size > self.left:
+        start, end = self._at, self._at + size
+        if end > len(self._data):
             raise PsbtRefused("malformed", self.where, "it ends in the middle of a field")
-        start, self._at = self._at, self._at + size
-        return self._data[start : self._at]
+        self._at = end
+        return self._data[start:end]
 
     def number(self, size: int) -> int:
         """The next `size` bytes as a little-endian number."""
@@ -71,7 +72,7 @@ class Cursor:
 
     def compact_size(self) -> int:
         """A compact size number, in its shortest form only."""
-        first = self.number(1)
+        first = self.take(1)[0]
         if first < 0xFD:
             return first
         size = {0xFD: 2, 0xFE: 4, 0xFF: 8}[first]
@@ -141,11 +142,15 @@ def write_frame(maps: Iterable[Map]) -> bytes:
 
 def sized(data: bytes) -> bytes:
     """Bytes behind their own length, a compact size number."""
-    size = len(data)
-    if size < 0xFD:
-        return bytes([size]) + data
-    width, mark = (2, 0xFD) if size < 1 << 16 else (4, 0xFE)
-    return bytes([mark]) + size.to_bytes(width, "little") + data
+    return compact_size(len(data)) + data
+
+
+def compact_size(number: int) -> bytes:
+    """A count or a length, in its shortest form."""
+    if number < 0xFD:
+        return bytes([number])
+    width, mark = (2, 0xFD) if number < 1 << 16 else (4, 0xFE)
+    return bytes([mark]) + number.to_bytes(width, "little")
 
 
 def _read_version(global_map: Map) -> int:

@@ -4,8 +4,7 @@ A refusal names the place and the reason in one sentence. Codes are stable and g
 people and may hold a library's own words, cut short and made printable.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from msgspec import Struct
 
 REFUSALS = {
     # the frame
@@ -70,15 +69,19 @@ class PsbtRefused(Exception):
         return f"{self.where}: {self.text} [{self.code}]"
 
 
-@contextmanager
-def faults_refused(code: str, where: str, text: str) -> Iterator[None]:
-    """Turn whatever a library raises on bad input into a refusal, except running out of memory."""
-    try:
-        yield
-    except (PsbtRefused, MemoryError):
-        raise
-    except Exception as fault:
-        raise PsbtRefused(code, where, f"{text}: {_in_print(fault)}") from fault
+class faults_refused(Struct):  # noqa: N801
+    """Turns whatever a library raises on bad input into a refusal, except running out of memory."""
+
+    code: str
+    where: str
+    text: str
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, fault: BaseException | None, trace: object) -> None:
+        if isinstance(fault, Exception) and not isinstance(fault, PsbtRefused | MemoryError):
+            raise PsbtRefused(self.code, self.where, f"{self.text}: {_in_print(fault)}") from fault
 
 
 def _in_print(fault: Exception) -> str:

@@ -153,15 +153,18 @@ def header_of(letter: bytes) -> Header:
 
 def open_inner(inner: SignedLetter, *kinds: Kind) -> Letter:
     """Open a letter of one of these kinds found inside another; the caller checks whose it should be."""
-    wanted = " or ".join(kind.name for kind in kinds)
     if len(inner.letter) > max(KINDS[kind].cap for kind in kinds):
-        raise BadLetter("letter-oversize", f"an inner {wanted} of {len(inner.letter)} bytes")
+        raise BadLetter("letter-oversize", f"an inner {_either(kinds)} of {len(inner.letter)} bytes")
     opened = _decode(inner.letter, inner.signature)
     if opened.header.kind not in kinds:
-        raise BadLetter("letter-kind", f"expected an inner {wanted}")
+        raise BadLetter("letter-kind", f"expected an inner {_either(kinds)}")
     if not verify_signature(opened.header.sender, inner.letter, inner.signature):
         raise BadLetter("letter-signature", "the inner signature is not the sender's")
     return opened
+
+
+def _either(kinds: Iterable[Kind]) -> str:
+    return " or ".join(kind.name for kind in kinds)
 
 
 def stored_letter(stored: SignedLetter) -> Letter:

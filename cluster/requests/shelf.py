@@ -229,8 +229,11 @@ class Shelf(Generic[W, T]):
 
     def _recall(self, mark: bytes) -> T | None:
         """Read again what the records say of a request that was put away."""
+        records = tuple(self.chain.find(mark))
+        if not records:
+            return None
         alone = self._another()
-        for record in reversed(tuple(self.chain.find(mark))):
+        for record in reversed(records):
             alone.apply(read(record), record.wallet_id)
         for item in list(alone.whole.values()):
             alone.end(item)

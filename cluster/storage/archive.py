@@ -43,7 +43,7 @@ class Archive:
     def find(self, mark: bytes) -> Iterator[Record]:
         """What was marked so before the newest snapshot, the newest first."""
         below, again = self._store.snapshot.height, True
-        while again:
+        while again and below:
             again = False
             try:
                 for height in self._index.find(mark, below):

@@ -25,7 +25,6 @@ from frost import (
     coordinator_investigate_for,
     coordinator_recover,
     coordinator_step1,
-    nonce_agg,
     participant_finalize,
     participant_investigate,
     participant_recover,
@@ -35,6 +34,7 @@ from frost import (
     recovery_ack_verify,
     validate_threshold_info,
 )
+from frost.nonces import read_pubnonce
 from taproot import ExtendedKey, PublicWallet, SigningTask, WalletKey, wallet_chain_code
 
 NAME = FROST_SCHEME
@@ -225,7 +225,7 @@ class FrostGroup:
         """Two points each; their sum is nobody's business here."""
         try:
             for pubnonce in pubnonces:
-                nonce_agg([pubnonce], [0])
+                read_pubnonce(pubnonce, 0)
         except ProtocolError:
             return False
         return True

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import reduce
-from itertools import islice
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -135,12 +134,14 @@ def _rules(profile: Profile, facts: Facts) -> list[Reason]:
     reasons: list[Reason] = []
     for tag in RULES:
         assert tag.check is not None
+        before = len(reasons)
         try:
-            findings = islice(tag.check(profile, facts), MAX_FINDINGS)
-            found = [Reason(tag.name, f.line, f.text, Outcome.REFUSE) for f in findings]
+            for found in tag.check(profile, facts):
+                reasons.append(Reason(tag.name, found.line, found.text, Outcome.REFUSE))
+                if len(reasons) - before == MAX_FINDINGS:
+                    break
         except Exception as fault:
-            found = [_fault(tag.name, fault)]
-        reasons += found
+            reasons[before:] = [_fault(tag.name, fault)]
     return reasons
 
 

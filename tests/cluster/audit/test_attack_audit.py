@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-from dataclasses import replace as changed
 from pathlib import Path
 from unittest.mock import patch
 
@@ -14,6 +13,7 @@ from worlds.audits import SEED, audited, files, rewritten
 from worlds.misdeeds import unknown_nonce
 from worlds.policed import PolicedWorld
 from worlds.spends import RESCUE, sweep
+from worlds.values import replace as changed
 from worlds.world import TestIdentity
 from worlds.wrong_clocks import WrongClocks
 

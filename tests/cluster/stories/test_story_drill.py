@@ -102,7 +102,7 @@ def test_a_copy_that_does_not_fit_is_told_by_every_node() -> None:
 def test_one_node_whose_wallet_is_another_is_found() -> None:
     world, wallet = made(t=2, n=3)
     node = world.node("node1")
-    from dataclasses import replace as changed
+    from worlds.values import replace as changed
 
     node.keygen.wallets[wallet.wallet_id] = changed(
         wallet, recovery_data=wallet.recovery_data + b"x", acked=frozenset(range(wallet.charter.n))
