@@ -1,13 +1,8 @@
-"""The coordinator's part in a freeze: it passes it on to every node, and their receipts to whoever froze.
-
-In memory only, as whoever freezes says it again: the newest of each issuer and wallet while its letter is good, for
-nodes that were away, and the receipts for it.
-"""
+"""What the coordinator passes on whole: freezes, heartbeats, clocks, trials and swaps. In memory only."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-
+from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.freezes import FreezeReceipt, FreezeRelay, FreezeSaid
 from cluster.letters.heads import BEATS_AT_ONCE
@@ -36,21 +31,12 @@ MAX_KEPT = 8
 """Of how many wallets one issuer's freeze is kept."""
 
 
-@dataclass(slots=True)
-class _Frozen:
-    """A freeze and the nodes' receipts for it, as they were signed."""
-
-    letter: Letter
-    freeze_id: bytes
-    receipts: dict[bytes, Letter] = field(default_factory=dict)
-
-
 class FreezeCarrier:
-    """Carries freezes to nodes, and receipts back."""
+    """Carries freezes to nodes, and receipts back. An issuer says its freeze again, so none is written down."""
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
         self._roster = roster
-        self._kept: dict[bytes, dict[bytes, _Frozen]] = {}
+        self._mailbox = mailbox
 
     def carry(self, letter: Letter, turn: Turn) -> None:
         """Pass a letter on, whole; whoever gets it checks who signed it."""
@@ -64,19 +50,23 @@ class FreezeCarrier:
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """A node started, or came back: it hears of every freeze that is still good."""
-        for mine in self._kept.values():
-            for frozen in mine.values():
+        for said in self._mailbox.of(Kind.FREEZE).values():
+            for frozen in said.values():
                 if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
                     self._relay(frozen.letter, node, turn)
 
     def _said(self, letter: Letter, said: FreezeSaid, turn: Turn) -> None:
         issuer, wallet_id = letter.header.sender, letter.header.wallet_id
-        mine = self._kept.setdefault(issuer, {})
-        old = mine.pop(wallet_id, None)
-        same = old is not None and old.freeze_id == said.freeze_id
-        frozen = mine[wallet_id] = _Frozen(letter, said.freeze_id, old.receipts if old and same else {})
-        while len(mine) > MAX_KEPT:
-            mine.pop(next(iter(mine)))
+        old = self._find(issuer, wallet_id, said.freeze_id)
+        frozen = self._mailbox.put(letter, wallet_id)
+        frozen.receipts = {} if old is None else old.receipts
+        others = sorted(
+            (by[issuer].letter.header.expires_at_ms, wallet)
+            for wallet, by in self._mailbox.of(Kind.FREEZE).items()
+            if issuer in by and wallet != wallet_id
+        )
+        for _, wallet in others[: 1 - MAX_KEPT]:
+            self._mailbox.drop(Kind.FREEZE, wallet, issuer)
         for node in self._roster.nodes:
             if node.identity != issuer and node.identity not in frozen.receipts:
                 self._relay(letter, node.identity, turn)
@@ -84,10 +74,15 @@ class FreezeCarrier:
             self._relay(receipt, issuer, turn)
 
     def _received(self, letter: Letter, receipt: FreezeReceipt, turn: Turn) -> None:
-        frozen = self._kept.get(receipt.issuer, {}).get(letter.header.wallet_id)
-        if frozen is not None and frozen.freeze_id == receipt.freeze_id:
+        frozen = self._find(receipt.issuer, letter.header.wallet_id, receipt.freeze_id)
+        if frozen is not None:
             frozen.receipts[letter.header.sender] = letter
         self._relay(letter, receipt.issuer, turn)
+
+    def _find(self, issuer: bytes, wallet_id: bytes, freeze_id: bytes) -> Mail | None:
+        mail = self._mailbox.about(Kind.FREEZE, wallet_id).get(issuer)
+        said = None if mail is None else mail.letter.body
+        return mail if isinstance(said, FreezeSaid) and said.freeze_id == freeze_id else None
 
     def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
         if addressee == letter.header.sender:

@@ -11,6 +11,7 @@ from cluster.coordinator.carriers import ClockCarrier, FreezeCarrier, HeadCarrie
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenDesk
+from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.offline.desk import OfflineDesk
 from cluster.coordinator.offline.known import Known
 from cluster.coordinator.offline.packing import Packer
@@ -84,8 +85,9 @@ class Coordinator:
         self.keygen = KeygenDesk(roster, self._presence)
         self.signing = SigningDesk(roster, self._presence, self.keygen.wallets, records)
         self._known = Known()
-        self.policies = PolicyCarrier(roster, self._known.nodes)
-        self._freezes = FreezeCarrier(roster)
+        mailbox = Mailbox()
+        self.policies = PolicyCarrier(roster, mailbox, self._known.nodes)
+        self._freezes = FreezeCarrier(roster, mailbox)
         self.heads = HeadCarrier(roster)
         self._carriers: dict[Kind, Carrier] = {
             **dict.fromkeys(_POLICY_KINDS, self.policies),
@@ -96,7 +98,7 @@ class Coordinator:
             **dict.fromkeys((Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID), self.heads),
         }
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
-        self.people = PeopleDesk(roster, self._presence, self.signing.jobs, self.keygen.kept)
+        self.people = PeopleDesk(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingDesk(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies)
         self._offline = OfflineDesk(packer, self._presence, self.signing, self._carried)
@@ -156,6 +158,7 @@ class Coordinator:
         self.keygen.kept.apply(entry, wallet_id)
         self.signing.jobs.apply(entry, wallet_id)
         self.people.apply(entry)
+        self.policies.apply(entry)
         self._known.apply(entry, wallet_id)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:

@@ -6,10 +6,11 @@ was said is on the disk before it is passed on, and is said again until each nod
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Mapping
 
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
+from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.plans import Makings
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import REPEAT_MS, Telling
@@ -47,30 +48,29 @@ LOOK_EVERY_MS = 100
 """While letters come in, what must be said again is looked at this often, and not with every letter."""
 
 
-@dataclass(slots=True)
-class _Word:
-    """The newest word of one person about one request, and who has it."""
-
-    signed: SignedLetter
-    yes: bool
-    said_at_ms: int
-    count: int
-    receipts: dict[bytes, SignedLetter] = field(default_factory=dict)
-    told_at_ms: dict[bytes, int] = field(default_factory=dict)
+def _said(word: Mail) -> PersonSays:
+    assert isinstance(word.letter.body, PersonSays)
+    return word.letter.body
 
 
 class PeopleDesk:
     """What people ask and say, at one coordinator."""
 
-    def __init__(self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Makings) -> None:
+    def __init__(
+        self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Makings, mailbox: Mailbox
+    ) -> None:
         self._roster = roster
         self._presence = presence
         self._jobs = jobs
         self._wallets = wallets
         self._voice = Telling(presence)
-        self._words: dict[bytes, dict[bytes, _Word]] = {}
+        self._mailbox = mailbox
         self._ended_at_ms: dict[bytes, int] = {}
         self._looked_at_ms: int | None = None
+
+    @property
+    def _words(self) -> Mapping[bytes, Mapping[bytes, Mail]]:
+        return self._mailbox.of(Kind.PERSON_SAYS)
 
     # What people ask.
 
@@ -136,7 +136,7 @@ class PeopleDesk:
     def _hear(self, letter: Letter, body: PersonSays, job: Job, turn: Turn) -> None:
         """Keep a word that is newer than what is here, and pass it on."""
         old = self._words.get(job.subject.request_id, {}).get(letter.header.sender)
-        if old is None or (body.said_at_ms, not body.yes) > (old.said_at_ms, not old.yes):
+        if old is None or (body.said_at_ms, not body.yes) > (_said(old).said_at_ms, not _said(old).yes):
             turn.note(PersonSaidKept(turn.now.wall_ms, letter.signed, 0), job.subject.wallet.wallet_id)
             self._carry(job, turn)
 
@@ -156,18 +156,10 @@ class PeopleDesk:
         except BadLetter as bad:
             return bad.code
         old = self._words.get(subject.request_id, {}).get(letter.header.sender)
-        is_repeat = old is not None and old.signed == letter.signed
-        if old is not None and old.count >= MAX_WORDS and (body.yes or not old.yes) and not is_repeat:
+        is_repeat = old is not None and old.letter.signed == letter.signed
+        if old is not None and old.count >= MAX_WORDS and (body.yes or not _said(old).yes) and not is_repeat:
             return "person-too-often"
         return ""
-
-    def _keep(self, letter: Letter) -> None:
-        body = letter.body
-        assert isinstance(body, PersonSays)
-        words = self._words.setdefault(letter.header.request_id, {})
-        old = words.get(letter.header.sender)
-        count = 1 if old is None else old.count + 1
-        words[letter.header.sender] = _Word(letter.signed, body.yes, body.said_at_ms, count)
 
     @property
     def busy(self) -> bool:
@@ -185,8 +177,8 @@ class PeopleDesk:
         body, node = letter.body, letter.header.sender
         assert isinstance(body, PersonReceipt)
         word = self._words.get(letter.header.request_id, {}).get(body.person)
-        if word is not None and body.said_at_ms >= word.said_at_ms:
-            word.receipts[node] = letter.signed
+        if word is not None and body.said_at_ms >= _said(word).said_at_ms:
+            word.receipts[node] = letter
 
     # Going on.
 
@@ -202,7 +194,8 @@ class PeopleDesk:
                 if job is not None:
                     self._carry(job, turn)
                 elif now_ms - self._ended_at_ms.setdefault(request_id, now_ms) >= ENDED_FOR_MS:
-                    del self._words[request_id], self._ended_at_ms[request_id]
+                    del self._ended_at_ms[request_id]
+                    self._mailbox.drop(Kind.PERSON_SAYS, request_id)
         return self._looked_at_ms + REPEAT_MS if self._words else None
 
     def greeted(self, node: bytes) -> None:
@@ -217,7 +210,7 @@ class PeopleDesk:
         """Say a request to an offline node, and all that people said of it."""
         self._say(Kind.PROPOSE, Propose(job.request), job, node, turn)
         for word in self._words.get(job.request_id, {}).values():
-            self._say(Kind.PERSON_RELAY, PersonRelay(word.signed), job, node, turn)
+            self._say(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
 
     def _carry(self, job: Job, turn: Turn) -> None:
         if job.state not in {State.OPEN, State.REFUSED}:
@@ -227,9 +220,9 @@ class PeopleDesk:
                 word.told_at_ms[node] = turn.now.monotonic_ms
                 if node not in job.verdicts:
                     self._say(Kind.PROPOSE, Propose(job.request), job, node, turn)
-                self._say(Kind.PERSON_RELAY, PersonRelay(word.signed), job, node, turn)
+                self._say(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
 
-    def _lacking(self, job: Job, word: _Word, turn: Turn) -> list[bytes]:
+    def _lacking(self, job: Job, word: Mail, turn: Turn) -> list[bytes]:
         """Who can take the word now and has given no receipt: each node that has read the request.
 
         One that was refused waits for nobody's verdict any more: it goes to the others with the request.
@@ -275,7 +268,7 @@ class PeopleDesk:
 
     def _receipt_of(self, request_id: bytes, person: bytes, node: bytes) -> SignedLetter | None:
         word = self._words.get(request_id, {}).get(person)
-        return None if word is None else word.receipts.get(node)
+        return word.receipts[node].signed if word is not None and node in word.receipts else None
 
     def _say(
         self, kind: Kind, body: Propose | PersonRelay | Status, job: Job, addressee: bytes, turn: Turn
@@ -287,4 +280,5 @@ class PeopleDesk:
     def apply(self, entry: Body) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
         if isinstance(entry, PersonSaidKept):
-            self._keep(open_inner(entry.word, Kind.PERSON_SAYS))
+            letter = open_inner(entry.word, Kind.PERSON_SAYS)
+            self._mailbox.put(letter, letter.header.request_id)

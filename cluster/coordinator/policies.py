@@ -3,14 +3,17 @@
 In memory only, as every node announces its change again: the newest announcement of each wallet id, while it is good,
 and what people said of it. So much may be of one node, whatever it announces: `MAX_ANNOUNCED` changes and
 `MAX_KEPT_BYTES`, so that a node which floods the coordinator only makes its own older announcements be forgotten.
+
+One thing is written down: a person's no to an offline node's change, which must outlast the wait for the next visit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Letter
+from cluster.coordinator.mailbox import Mail, Mailbox
+from cluster.letters.codec import BadLetter, Letter, stored_letter
 from cluster.letters.kinds import (
     ChangeList,
     Kind,
@@ -27,6 +30,8 @@ from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
 from cluster.letters.states import Told
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
+from cluster.records.chain import Body
+from cluster.records.changes import ChangeEnded, ConsentKept
 from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
 
@@ -36,28 +41,40 @@ KEPT_MS = 15 * 60_000
 MAX_KEPT_BYTES = 1024 * 1024
 """How much of one node is kept: two of the largest announcements, or many of the usual size."""
 
+MAX_VETOES = 64
+"""So many of one person, for one node, wait on the disk."""
+
 
 @dataclass(slots=True)
 class _Announced:
-    """The newest announcement of a change, how it ended, and of each person their word and the node's receipt."""
+    """The newest announcement of a change, and how it ended."""
 
     terms: Terms
     letter: Letter
     until_ms: int
     ended: Letter | None = None
-    words: dict[bytes, Letter] = field(default_factory=dict)
-    receipts: dict[bytes, Letter] = field(default_factory=dict)
 
 
 class PolicyCarrier:
     """Carries announcements to every other node and to people who ask, and consents to the node that they are for."""
 
-    def __init__(self, roster: Roster, offline: Container[bytes] = ()) -> None:
+    def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
         """Nodes that are `offline` announce only when they are visited, so their word is kept longer."""
         self._offline = offline
         self._roster = roster
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._announced: dict[bytes, list[_Announced]] = {}
+        self._mailbox = mailbox
+        self._vetoes: dict[tuple[bytes, bytes, bytes], Letter] = {}
+
+    def apply(self, entry: Body) -> None:
+        """Change by one record: as it is written, and again when a restart reads it."""
+        if isinstance(entry, ConsentKept):
+            letter = stored_letter(entry.letter)
+            assert isinstance(letter.body, PolicyConsent)
+            self._vetoes[letter.body.node, entry.change_id, entry.who] = letter
+        elif isinstance(entry, ChangeEnded):
+            self._vetoes = {key: one for key, one in self._vetoes.items() if key[1] != entry.change_id}
 
     def carry(self, letter: Letter, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
@@ -68,12 +85,12 @@ class PolicyCarrier:
                 addressees = [*others]
                 self._announce(letter, turn)
             case PolicyEnded():
-                addressees = [*others, *self._ended(letter)]
+                addressees = [*others, *self._ended(letter, turn)]
             case PolicyReceipt():
                 addressees = self._received(letter)
             case PolicyConsent() if body.node in self._nodes:
                 addressees = [body.node]
-                self._said(letter)
+                self._said(letter, turn)
             case _:
                 raise BadLetter("change-node", "it is about the policy of no node of this cluster")
         for addressee in addressees:
@@ -82,9 +99,15 @@ class PolicyCarrier:
     def brief(self, node: bytes, turn: Turn) -> None:
         """Say to an offline node what others want to change, and what people said of its own changes."""
         self._forget_old(turn)
+        letters = [veto for (whose, _, _), veto in self._vetoes.items() if whose == node]
         for one in (one for kept in self._announced.values() for one in kept if one.ended is None):
-            for letter in one.words.values() if one.terms.node == node else (one.letter,):
-                self._relay(letter, node, turn)
+            letters += (
+                [word.letter for word in self._words(one).values()]
+                if one.terms.node == node
+                else [one.letter]
+            )
+        for letter in dict.fromkeys(letters):
+            self._relay(letter, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """A node started: it hears what offline nodes announced while it was away."""
@@ -117,7 +140,12 @@ class PolicyCarrier:
 
     def _show(self, found: _Announced, person: bytes, turn: Turn) -> None:
         # The announcement last: a party that has it has all.
-        for letter in (found.ended, found.receipts.get(person), found.letter):
+        word = self._words(found).get(person)
+        for letter in (
+            found.ended,
+            None if word is None else word.receipts.get(found.terms.node),
+            found.letter,
+        ):
             if letter is not None:
                 self._relay(letter, person, turn)
 
@@ -125,7 +153,7 @@ class PolicyCarrier:
         """For each change that has not ended, who may have to say something of it."""
         everybody = frozenset((*self._nodes, *(person.identity for person in self._roster.people)))
         return {
-            one.terms.id: everybody - {one.terms.node} - one.words.keys()
+            one.terms.id: everybody - {one.terms.node} - self._words(one).keys()
             for kept in self._announced.values()
             for one in kept
             if one.ended is None and one.until_ms >= now.wall_ms
@@ -141,26 +169,38 @@ class PolicyCarrier:
             header.expires_at_ms, turn.now.wall_ms + (TRIP_MS if header.sender in self._offline else KEPT_MS)
         )
         old = self._find(terms.id)
-        new = _Announced(terms, letter, until_ms)
-        if old is not None:
-            new = _Announced(terms, letter, until_ms, old.ended, old.words, old.receipts)
+        new = _Announced(terms, letter, until_ms, None if old is None else old.ended)
         kept = self._announced.get(header.sender, [])
         kept = [*(one for one in kept if one.terms.wallet_id != terms.wallet_id), new]
         while len(kept) > MAX_ANNOUNCED or sum(map(_size, kept)) > MAX_KEPT_BYTES:
             kept = kept[1:]
-        self._announced[header.sender] = kept
-        for person, word in new.words.items():
-            if person not in new.receipts and new.ended is None:
-                self._relay(word, header.sender, turn)
+        self._keep_only(header.sender, kept)
+        for word in self._words(new).values():
+            if not word.receipts and new.ended is None:
+                self._relay(word.letter, header.sender, turn)
 
-    def _said(self, letter: Letter) -> None:
+    def _keep_only(self, node: bytes, kept: list[_Announced]) -> None:
+        """What people said of a change goes with its announcement."""
+        for gone in {one.terms.id for one in self._announced.get(node, ())} - {one.terms.id for one in kept}:
+            self._mailbox.drop(Kind.POLICY_CONSENT, gone)
+        self._announced[node] = kept
+
+    def _words(self, one: _Announced) -> Mapping[bytes, Mail]:
+        return self._mailbox.about(Kind.POLICY_CONSENT, one.terms.id)
+
+    def _said(self, letter: Letter, turn: Turn) -> None:
         """A person's newest word of a change is kept, so that a node that is away hears of it too."""
         body, sender = letter.body, letter.header.sender
         assert isinstance(body, PolicyConsent)
         found = self._find(body.change_id)
-        if found is not None and found.terms.node == body.node and self._roster.person(sender) is not None:
-            found.words[sender] = letter
-            found.receipts.pop(sender, None)
+        if found is None or found.terms.node != body.node or self._roster.person(sender) is None:
+            return
+        self._mailbox.put(letter, body.change_id)
+        kept = [change for node, change, who in self._vetoes if (node, who) == (body.node, sender)]
+        waits = body.node in self._offline and found.ended is None and not body.yes
+        if waits and body.change_id not in kept and len(kept) < MAX_VETOES:
+            veto = ConsentKept(turn.now.wall_ms, body.change_id, sender, yes=False, letter=letter.signed)
+            turn.note(veto, found.terms.wallet_id)
 
     def _received(self, letter: Letter) -> list[bytes]:
         """A node has a person's consent: the person is told."""
@@ -169,19 +209,27 @@ class PolicyCarrier:
         if self._roster.person(body.person) is None:
             raise BadLetter("change-stranger", "a receipt for nobody of this cluster")
         found = self._find(body.change_id)
-        if found is not None and found.terms.node == letter.header.sender and body.person in found.words:
-            found.receipts[body.person] = letter
+        if (
+            found is not None
+            and found.terms.node == letter.header.sender
+            and body.person in self._words(found)
+        ):
+            self._words(found)[body.person].receipts[found.terms.node] = letter
         return [body.person]
 
-    def _ended(self, letter: Letter) -> list[bytes]:
+    def _ended(self, letter: Letter, turn: Turn) -> list[bytes]:
         """A node says how its change ended; who else than the nodes is told: the people who said something of it."""
         body = letter.body
         assert isinstance(body, PolicyEnded)
+        if any(key[:2] == (letter.header.sender, body.change_id) for key in self._vetoes):
+            turn.note(
+                ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), letter.header.wallet_id
+            )
         found = self._find(body.change_id)
         if found is None or found.terms.node != letter.header.sender:
             return []
         found.ended = found.ended or letter
-        return list(found.words)
+        return list(self._words(found))
 
     def _find(self, change_id: bytes) -> _Announced | None:
         return next(
@@ -192,11 +240,12 @@ class PolicyCarrier:
         for node, kept in list(self._announced.items()):
             # What people said of an offline node's change waits for its next visit, however late that is.
             waits = node in self._offline
-            self._announced[node] = [
+            good = (
                 one
                 for one in kept
-                if one.until_ms >= turn.now.wall_ms or (waits and one.words and not one.ended)
-            ]
+                if one.until_ms >= turn.now.wall_ms or (waits and self._words(one) and not one.ended)
+            )
+            self._keep_only(node, list(good))
 
     def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
         relay = PolicyRelay(int(letter.header.kind), letter.signed)

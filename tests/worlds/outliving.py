@@ -64,10 +64,11 @@ def outliving(coordinator: Coordinator, wall_ms: int) -> dict[str, Any]:
         "wallets": dict(coordinator.keygen.wallets),
         "makings": {key: _making(making) for key, making in coordinator.keygen.makings.items()},
         "words": {
-            request_id: {who: (w.signed, w.yes, w.said_at_ms, w.count) for who, w in words.items()}
+            request_id: {who: (w.letter, w.count) for who, w in words.items()}
             for request_id, words in coordinator.people._words.items()
             if request_id in alive and jobs._item(request_id).state == "open"
         },
+        "vetoes": dict(coordinator.policies._vetoes),
         "head": coordinator.head,
     }
 
