@@ -1,5 +1,5 @@
 # Two people, one wallet: what `assent start --set-up couple` gives each device but the last. Pocket money goes by
-# itself. Whatever is more goes when both say yes, each on their own device, whoever is paid.
+# itself. Whatever is more goes when both say yes, each on their own device, no matter who is paid.
 
 schema: 1
 name: couple

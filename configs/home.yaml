@@ -22,7 +22,7 @@ baseline:            # runs on every spend; cannot be switched off, only made ti
   max_inputs: 50
   max_outputs: 10
 
-limits:              # run on every spend as well, whatever a tier says and whoever says yes
+limits:              # run on every spend as well, whatever a tier says and no matter who says yes
   amount: {sent: unlimited}      # must be spelled: only the rescue is without a limit, the tiers state the others
   fee: {max: 50_000sat, min_rate: 0.1sat/vB, max_rate: 100sat/vB, max_share: 10%}
   velocity:          # for the WALLET; each node enforces its part (in a 2-of-3: half)

@@ -18,7 +18,7 @@ tiers:
     when: {by_leaf: [alone], pays_only: new-vault}
     then: ask
     notify: true
-  - name: heirs                 # the laptop's yes waits six days, so that whoever is alive can say no
+  - name: heirs                 # the laptop's yes waits six days, so that an owner who is alive can say no
     when: {by_leaf: [heirs]}
     then: {ask: owner, wait: {delay: 6d, expires: 7d}}
     notify: true

@@ -1,4 +1,4 @@
-# Intents: every spend must match what a device of yours signed that it was about to ask, exactly and once. Whoever
+# Intents: every spend must match what a device of yours signed that it was about to ask, exactly and once. A thief who
 # takes over the computer that makes the PSBTs can change nothing and repeat nothing. `assent intent make` on the phone
 # writes the intent, `assent sign --intent FILE` sends it along. For any node of a 2-of-3.
 

@@ -1,6 +1,6 @@
 """Makes PSBTs to be signed: what a client, the demo and the tests need, with the BIP 371 fields filled in.
 
-A node trusts none of this: it reads every PSBT through `read_spend`, whoever built it.
+A node trusts none of this: it reads every PSBT through `read_spend`, no matter who built it.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The frame is read first, by our own bounded reader; then btclib reads the fields; then each fact is proven from the
 wallet itself. A derivation field only says where to look. A field that lies is a refusal, even where
-the truth would have been harmless: whoever built the PSBT is mistaken about this wallet, or lying.
+the truth would have been harmless: the PSBT's maker is mistaken about this wallet, or lying.
 """
 
 from __future__ import annotations
@@ -45,9 +45,9 @@ _OUT_AMOUNT = b"\x03"
 _SIGNATURE_TYPES = frozenset({0x02, 0x07, 0x08, 0x13, 0x14})
 """PARTIAL_SIG, FINAL_SCRIPTSIG, FINAL_SCRIPTWITNESS, TAP_KEY_SIG, TAP_SCRIPT_SIG."""
 SCRIPT_SIGNATURES = frozenset({0x14})
-"""In a leaf of several keys whoever is no node may have signed first."""
+"""In a leaf of several keys an outsider may have signed first."""
 TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
-"""What whoever signs last may have put into a PSBT that comes back: a signature, or a finished witness."""
+"""What the last signer may have put into a PSBT that comes back: a signature, or a finished witness."""
 
 
 class Document(Struct, frozen=True):
@@ -61,7 +61,7 @@ class Document(Struct, frozen=True):
 FURTHER = 20_000
 """So far beyond the addresses that it watches a wallet spends a coin whose place the PSBT names.
 
-Whoever reads may not know how many addresses were handed out, and no money may be lost with that. A coin that is
+The reader may not know how many addresses were handed out, and no money may be lost with that. A coin that is
 further away would move the addresses that are watched out of everybody's sight.
 """
 

@@ -14,7 +14,7 @@ Written by `python -m tools.messages_doc` from `cluster/letters/kinds.py`; a tes
 Everything that is said in a cluster is a **letter**: one frame with the letter, one with its signature.
 A letter is MessagePack, `[header, body]`, each an array of the fields below, in the one shortest encoding.
 The signature is Ed25519 over `{domain}` (and a zero byte) and exactly these bytes, by the sender's identity key.
-Whoever receives a letter checks size, signature, form, that its encoding is the only one, and then the header.
+The receiver of a letter checks size, signature, form, that its encoding is the only one, and then the header.
 A letter that fails is a recorded complaint, never an error: nothing of it is acted upon.
 Where an honest sender may cause it (it is late, or about what its hearer has lost), it is only counted, as dropped.
 

@@ -256,7 +256,7 @@ def _as_found(spent: SpentUnheard) -> Spend:
 def _together(
     wallet: Wallet, books: dict[bytes, _Book], profiles: _Profiles, run: Run, result: Result
 ) -> None:
-    """Where every node states the same limit from beginning to end, the wallet keeps it, whoever signed."""
+    """Where every node states the same limit from beginning to end, the wallet keeps it, no matter who signed."""
     members = [member.identity for member in wallet.charter.members]
     if any(identity not in books for identity in members):
         return

@@ -155,11 +155,11 @@ def run(arguments: Sequence[str]) -> int:
         print("assent: interrupted", file=sys.stderr)
         return 130
     except BrokenPipeError:
-        # Whoever read our output has gone: say nothing more, not even at exit.
+        # The reader of our output has gone: say nothing more, not even at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
     except OSError as error:
-        # A full disk, most often. Whoever writes a file names it, so what has no name is what is printed.
+        # A full disk, most often. Code that writes a file names it, so what has no name is what is printed.
         reason = (error.strerror or type(error).__name__).lower()
         return report_error(output, StateError(f"{error.filename or 'standard output'}: {reason}"))
     except Exception as error:

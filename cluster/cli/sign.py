@@ -156,7 +156,7 @@ def _signed_facts(
 def give_partly(
     call: Call, view: SigningView, brought: PsbtFile, out: Path | None, verdicts: Verdicts, unusual: Unusual
 ) -> None:
-    """All nodes of a quorum signed; write the PSBT for whoever signs last."""
+    """All nodes of a quorum signed; write the PSBT for the last signer."""
     subject, target = view.subject, out or brought.beside("cosign")
     charter = subject.wallet.charter
     names = [outsider.name for outsider in charter.outsiders]

@@ -39,7 +39,7 @@ class FreezeCarrier:
         self._mailbox = mailbox
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        """Pass a letter on, whole; the receiver checks who signed it."""
         body = letter.body
         if isinstance(body, FreezeSaid):
             self._said(letter, body, turn)
@@ -126,7 +126,7 @@ class HeadCarrier:
         return list(self._newest.get(node, {}).values())
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Keep a heartbeat; pass a question for heads on to every other node, and an answer to whoever asked."""
+        """Keep a heartbeat; pass a question for heads on to every other node, and an answer to the asker."""
         body = letter.body
         if isinstance(body, Heartbeat):
             self._beat(letter, turn)
@@ -143,13 +143,13 @@ class HeadCarrier:
 
 
 class ClockCarrier:
-    """Carries a node's question to every other node, and an answer to whoever asked."""
+    """Carries a node's question to every other node, and an answer to the asker."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        """Pass a letter on, whole; the receiver checks who signed it."""
         body = letter.body
         if isinstance(body, ClockAsk):
             addressees = [node for node in self._nodes if node != letter.header.sender]
@@ -163,7 +163,7 @@ class ClockCarrier:
 
 
 class TrialCarrier:
-    """Carries a client's trial to every node, and what a node says of it to whoever asked.
+    """Carries a client's trial to every node, and what a node says of it to the asker.
 
     Each may be as large as a request, and goes to all: so a client has no more of them than a node would answer.
     """
@@ -173,7 +173,7 @@ class TrialCarrier:
         self._tries = Tries(shelf)
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        """Pass a letter on, whole; the receiver checks who signed it."""
         header, body = letter.header, letter.body
         addressees = [node.identity for node in self._roster.nodes]
         if isinstance(body, TrialSaid):
@@ -195,7 +195,7 @@ class SwapCarrier:
         self._roster = roster
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Pass a letter on, whole; whoever gets it checks who signed it."""
+        """Pass a letter on, whole; the receiver checks who signed it."""
         header, body = letter.header, letter.body
         if isinstance(body, SwapsAsk) and self._roster.node(body.node) is not None:
             to = body.node

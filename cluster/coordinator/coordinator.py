@@ -53,14 +53,14 @@ _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kin
 _DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
 
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
-"""By these whoever's clock is far behind is known to be there, hears what time it is here, and is told of."""
+"""By these a party whose clock is far behind is known to be there, hears what time it is here, and is told of."""
 
 
 class Carrier(Protocol):
     """Passes on what others say to each other, whole."""
 
     def carry(self, letter: Letter, turn: Turn) -> None:
-        """Pass a letter on; whoever gets it checks who signed it."""
+        """Pass a letter on; the receiver checks who signed it."""
 
 
 class Coordinator:

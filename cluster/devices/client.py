@@ -275,7 +275,7 @@ class Client(Device):
             elif plan.wallet is None and plan.state not in {Told.FAILED, Told.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
         unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
-        for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:  # whoever answers that is there
+        for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:  # a coordinator that answers is there
             self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
         return [Outgoing(self.coordinator, letter.letter, letter.signature) for letter in unheard]
 

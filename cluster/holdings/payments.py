@@ -163,7 +163,7 @@ class Payments:
     def shared(self, intention: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
         """For each try of this intention that ended and may yet be mined: those of the coins that it would take away.
 
-        Whoever spends one of them pays once, whichever transaction is mined.
+        A payment that spends one of them pays once, whichever transaction is mined.
         """
         found, held = [], set(coins)
         for one in self._unended(intention):

@@ -1,4 +1,4 @@
-"""What a node's judge answers: the shape of a judgement, and what the signing desk asks of whoever judges.
+"""What a node's judge answers: the shape of a judgement, and what the signing desk asks of a judge.
 
 The desk does not know how a judgement is made; `cluster.judge.policy_judge` makes it with the policy
 package, and a test may make it otherwise.

@@ -303,7 +303,7 @@ class PolicyJudge:
         return Earlier(listed, ahead_ms) if ahead_ms else listed
 
     def _people(self, words: Words) -> tuple[PersonSaid, ...]:
-        """What people said, in the roster's terms; whoever is in it no more does not count."""
+        """What people said, in the roster's terms; a person who left it does not count."""
         known = [(self._roster.person(word.identity), word) for word in words.people]
         return tuple(
             PersonSaid(person.name, person.roles, word.yes, word.at_ms - self._ahead_ms)

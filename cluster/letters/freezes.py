@@ -11,7 +11,7 @@ FREEZE_LIFE_MS = 3_600_000
 
 
 class FreezeSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Whoever signs this freezes the wallet in the header, for so long from when a node hears of it.
+    """The sender freezes the wallet in the header, for so long from when a node hears of it.
 
     `freeze_id` stays the same when it is said again to nodes that were away.
     """

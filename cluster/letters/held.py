@@ -76,7 +76,7 @@ class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class HeldFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How a request ended: whoever has the request can finish and verify the whole transaction."""
+    """How a request ended: any holder of the request can finish and verify the whole transaction."""
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(max_length=MAX_INPUTS)]
     signers: Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]

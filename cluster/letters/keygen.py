@@ -40,7 +40,7 @@ class KeygenMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class KeygenCertificate(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """ChillDKG's second coordinator message, and the recovery data for whoever lost its session."""
+    """ChillDKG's second coordinator message, and the recovery data for a node that lost its session."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]

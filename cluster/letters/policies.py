@@ -25,7 +25,7 @@ ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
 class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's owner wants a looser profile: both texts, so that whoever hears it can compare them itself.
+    """A node's owner wants a looser profile: both texts, so that the receiver can compare them itself.
 
     The id of the change binds the node, the wallet, both digests, the version, `since_ms` and the nonce.
     `counts_from_ms` is when, by the node's policy clock, its cooldown began; `in_doubt` that it stands still.
@@ -45,7 +45,7 @@ class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Whoever signs this agrees to a change at a node (its identity key), or cancels it."""
+    """The sender agrees to a change at a node (its identity key), or cancels it."""
 
     node: Bytes32
     change_id: Bytes32

@@ -155,7 +155,7 @@ class Withdraw(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class Final(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signatures of each signing task, who made them, and the whole transaction; whoever gets it verifies it.
+    """The signatures of each signing task, who made them, and the whole transaction; the receiver verifies it.
 
     A task has one signature, or for a leaf of several keys one for each key, empty where that key did not sign.
     """

@@ -204,7 +204,7 @@ class PersonLine(_Line):
     """A person's machine and its connections; what it says is on the disk before it leaves."""
 
     def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
-        """As a client's, or to whoever gathers a rescue alone; StateError when a record makes no sense."""
+        """As a client's, or to the gatherer of a rescue alone; StateError when a record makes no sense."""
         self._party = party
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:

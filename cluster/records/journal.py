@@ -174,7 +174,7 @@ class JudgedKept(Body, frozen=True):
 
 
 class AnswerKept(Body, frozen=True):
-    """The owner's answer to a request; it holds for the spend, whoever asks for it again.
+    """The owner's answer to a request; it holds for the spend, no matter who asks for it again.
 
     `policy_ms` is when, by the policy clock; `matched` says that it came with the number the asking device shows.
     """
@@ -300,7 +300,7 @@ class FinalKept(Body, frozen=True):
 
 
 class CosigningKept(Body, frozen=True):
-    """All nodes of a quorum signed; whoever is no node is to sign last: everybody's part, as it stands."""
+    """All nodes of a quorum signed; an outsider is to sign last: everybody's part, as it stands."""
 
     request_id: Bytes32
     parts: tuple[SignerPart, ...]
@@ -322,7 +322,7 @@ class ComplaintKept(Body, frozen=True):
 
 
 class UsedKept(Body, frozen=True):
-    """Somebody who knows vouches that a wallet's addresses below these indexes are used (at a recovery)."""
+    """The owner vouches that a wallet's addresses below these indexes are used (at a recovery)."""
 
     next_receive: Count
     next_change: Count

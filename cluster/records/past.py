@@ -54,7 +54,7 @@ def request_mark(request_id: bytes) -> bytes:
 
 
 def spend_mark(spend_id: bytes) -> bytes:
-    """What was thought of a spend, whoever asked for it."""
+    """What was thought of a spend, no matter who asked for it."""
     return b"s" + spend_id[:_BYTES]
 
 
@@ -87,7 +87,7 @@ def marks_of(record: Record) -> tuple[bytes, ...]:
     try:
         return tuple(_marks(read(record), record.wallet_id))
     except (ValueError, BadLetter):
-        return ()  # whoever reads it says so, and where it stands
+        return ()  # its reader says so, and where it stands
 
 
 def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:

@@ -1,7 +1,7 @@
 """The backup of one wallet: with a node's 24 words it gives the node's share again. Nothing in it is secret.
 
 It holds roster, charter and recovery data, which are the same for all members, and says the descriptor in clear.
-Whoever reads it learns every address, so keep it where you keep bank statements. It comes as a file (JSON) or as
+Any reader learns every address, so keep it where you keep bank statements. It comes as a file (JSON) or as
 QR codes, which hold the same; both end in a checksum that shows a damaged copy.
 """
 

@@ -44,7 +44,7 @@ tiers:
     limits: {listed_for: 24h}    # a payee that was added today is paid tomorrow
     then: approve
     quorum: {never_only: [treasury, operations, cold]}     # always with the auditors' or the security team's node
-  - name: large      # two treasurers besides whoever asks, four nodes with the auditors' among them, and two hours
+  - name: large      # two treasurers besides the asker, four nodes with the auditors' among them, and two hours
     when: {pays_only: [payroll, suppliers, own], sent_up_to: 10btc}
     limits: {listed_for: 24h, velocity: {window: 30d, sum: 200btc}}
     then:

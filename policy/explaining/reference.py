@@ -143,7 +143,7 @@ _CHANGE = (
     ("`cooldown`", "how long a loosening waits after that; 24h without the group"),
     (
         "`cancel`",
-        "the roles of the people who may stop it, besides whoever must agree and the node's own owner",
+        "the roles of the people who may stop it, besides those who must agree and the node's own owner",
     ),
 )
 

@@ -54,7 +54,7 @@ There are four outcomes, and the strictest wins: **refuse**, then **wait**, then
    The first that fits decides with its `limits`, its `then` and its `quorum`.
 4. What fits no tier is refused, and so is everything under a profile without tiers.
 
-A yes, whoever's, answers the question of a tier that asks, about destination and amount, for exactly that spend.
+Anybody's yes answers the question of a tier that asks, about destination and amount, for exactly that spend.
 Baseline, fee, amount, velocity and deny rules run all the same.
 The owner's no stands whatever the tiers say.
 
@@ -92,7 +92,7 @@ A word stands for its plainest form: `then: ask` is `then: {ask: owner}`.
 `ask` alone may be answered beforehand: a grant that covers the spend is the owner's yes given once for many.
 It answers for the owner only, never for other people, and not where the tier says `grant: true` as well.
 
-Whoever asks for a spend never counts among those who say yes to it, and each person counts once.
+The person who asks for a spend never counts among those who say yes to it, and each person counts once.
 Where people are named by role, only theirs count for `distinct` too.
 A no of anybody who is asked refuses the spend.
 How old a yes is cannot be told while the clock is in doubt, so a `within` asks again until the clock is confirmed.

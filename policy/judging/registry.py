@@ -159,7 +159,7 @@ DECISIONS = (
         "asking device shows.", _SAID, keys=("tiers[].then.ask.match",),
     ),
     Tag(
-        tags.ASK_PEOPLE, "people", "Where the tier asks people by role, so many of each have said yes; whoever "
+        tags.ASK_PEOPLE, "people", "Where the tier asks people by role, so many of each have said yes; the person who "
         "asks never counts.", _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
     ),
     Tag(

@@ -78,7 +78,7 @@ PEOPLE = (
     ),
     Condition(
         "approved_by", "policy-approved-by",
-        "so many people of each role have said yes to this spend; whoever asks never counts",
+        "so many people of each role have said yes to this spend; the asker never counts",
         "{treasurer: 2}", _LETTERS, read_people, typed(People, _approved_by), ordered(People, People.within),
         frozenset({WHEN, LIMITS}),
     ),

@@ -85,7 +85,7 @@ class IntentRule:
 class ChangeRule:
     """Who must agree before a looser profile takes this one's place, and how long it waits.
 
-    The owners of the nodes with these roles, and so many people of each role. Whoever must agree may cancel, and so
+    The owners of the nodes with these roles, and so many people of each role. Those who must agree may cancel, and so
     may people of the roles of `cancel` and the node's own owner.
     """
 
@@ -107,7 +107,7 @@ DEFAULT_DRILLS = 10
 class RescueRule:
     """Where everything may go even while the wallet is frozen: these scripts, at this fee at most, and after what.
 
-    `then` always asks the node's owner. The quorum is the wallet's own, so that whoever is left can do it.
+    `then` always asks the node's owner. The quorum is the wallet's own, so that the remaining nodes can do it.
     """
 
     to: Destinations

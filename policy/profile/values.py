@@ -177,7 +177,7 @@ class People:
     groups: tuple[tuple[str, int], ...]
 
     def within(self, other: People) -> bool:
-        """Whether whoever satisfies these satisfies the others."""
+        """Whether every group that satisfies these satisfies the others."""
         have = dict(self.groups)
         return all(have.get(role, 0) >= count for role, count in other.groups)
 

@@ -11,7 +11,7 @@ from policy.profile.values import MEMO, is_lightning
 from policy.reading.rules import read_action
 
 MAX_FREEZE_MS = 30 * 86_400_000
-"""Whoever freezes may do so once in so long a time: a longer freeze would never end."""
+"""Each party may freeze once in so long a time: a longer freeze would never end."""
 
 
 def read_rescue(node: Node | None, context: Context, base: Profile | None) -> RescueRule | None:
