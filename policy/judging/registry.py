@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from policy.judging import intending, rules, swapping, tags, velocity
+from policy.judging import amounts, intending, rules, swapping, tags, velocity
 from policy.judging.condition import CHAIN, LIMITS
 from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
@@ -74,18 +74,18 @@ BASELINE = (
     _rule("coin-frozen", "baseline", rules.coin_frozen, _SPEND, keys=("coins.frozen",)),
 )
 FEE = (
-    _rule("fee-max", "fee", rules.fee_max, _SPEND, s.FEE_MAX),
-    _rule("fee-min", "fee", rules.fee_min, _SPEND, s.FEE_MIN),
-    _rule("fee-rate-max", "fee", rules.fee_rate_max, _SPEND, s.FEE_MAX_RATE),
-    _rule("fee-rate-min", "fee", rules.fee_rate_min, _SPEND, s.FEE_MIN_RATE),
-    _rule("fee-share", "fee", rules.fee_share, _SPEND, s.FEE_MAX_SHARE),
+    _rule("fee-max", "fee", amounts.fee_max, _SPEND, s.FEE_MAX),
+    _rule("fee-min", "fee", amounts.fee_min, _SPEND, s.FEE_MIN),
+    _rule("fee-rate-max", "fee", amounts.fee_rate_max, _SPEND, s.FEE_MAX_RATE),
+    _rule("fee-rate-min", "fee", amounts.fee_rate_min, _SPEND, s.FEE_MIN_RATE),
+    _rule("fee-share", "fee", amounts.fee_share, _SPEND, s.FEE_MAX_SHARE),
 )
 AMOUNT = (
-    _rule("amount-sent", "amount", rules.amount_sent, _WALLET, s.AMOUNT_SENT),
-    _rule("amount-total", "amount", rules.amount_total, _WALLET, s.AMOUNT_TOTAL),
-    _rule("amount-output", "amount", rules.amount_output, _WALLET, s.AMOUNT_OUTPUT),
-    _rule("amount-share", "amount", rules.amount_share, CHAIN, s.AMOUNT_SHARE),
-    _rule("amount-keep", "amount", rules.amount_keep, CHAIN, s.AMOUNT_KEEP),
+    _rule("amount-sent", "amount", amounts.amount_sent, _WALLET, s.AMOUNT_SENT),
+    _rule("amount-total", "amount", amounts.amount_total, _WALLET, s.AMOUNT_TOTAL),
+    _rule("amount-output", "amount", amounts.amount_output, _WALLET, s.AMOUNT_OUTPUT),
+    _rule("amount-share", "amount", amounts.amount_share, CHAIN, s.AMOUNT_SHARE),
+    _rule("amount-keep", "amount", amounts.amount_keep, CHAIN, s.AMOUNT_KEEP),
 )
 
 
