@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from cluster.judge.profiles import ReadPolicy
 from cluster.letters.kinds import MAX_CODES, Decision
 from cluster.records.chain import NO_WALLET, Body
-from cluster.records.journal import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
+from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
 from policy.judging.facts import Facts
 from policy.judging.judge import judge
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists

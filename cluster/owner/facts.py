@@ -118,3 +118,27 @@ def text_of(request: Mapping[str, object], key: str) -> str:
     if not isinstance(value, str):
         raise UsageError(f"{key} must be a text")
     return value
+
+
+def bytes_in(request: Mapping[str, object], key: str) -> bytes:
+    """A field in hex; UsageError for anything else."""
+    try:
+        return bytes.fromhex(text_of(request, key))
+    except ValueError:
+        raise UsageError(f"{key} must be hex") from None
+
+
+def index_in(request: Mapping[str, object], key: str) -> int:
+    """The index of an address; UsageError for anything else."""
+    value = request.get(key)
+    if not isinstance(value, int) or not 0 <= value < 2**31:
+        raise UsageError(f"{key} must be an index")
+    return value
+
+
+def id_in(request: Mapping[str, object], key: str) -> bytes:
+    """An id of 32 bytes; UsageError for anything else."""
+    value = bytes_in(request, key)
+    if len(value) != 32:
+        raise UsageError(f"{key} must be 32 bytes")
+    return value

@@ -48,7 +48,7 @@ from cluster.owner.answers import (
     NodeWallet,
 )
 from cluster.owner.bundles import BUNDLE_ACTS, carry
-from cluster.owner.facts import addresses_said, called, complaints_shown, text_of
+from cluster.owner.facts import addresses_said, bytes_in, called, complaints_shown, id_in, index_in, text_of
 from cluster.owner.matters import (
     ChangeOver,
     CopyAwaited,
@@ -142,7 +142,7 @@ class NodeDesk:
             case "challenge":
                 return {"challenge": self._challenges.fresh(now, entropy)}, None
             case "end-grant":
-                grant_id = _id(request, "id")
+                grant_id = id_in(request, "id")
                 return {"id": grant_id.hex(), "ended": True}, self._say(GrantEnded(grant_id), now, entropy)
             case "confirm-clock":
                 self._challenges.check(request, now)
@@ -167,7 +167,7 @@ class NodeDesk:
             case "changes":
                 return {"changes": changes_shown(self._node, self._judge.budget_time(now))}
             case "change-texts":
-                return change_texts(self._node, _id(request, "id"))
+                return change_texts(self._node, id_in(request, "id"))
             case "wallets":
                 return {"wallets": self._wallets(now)}
             case "grants":
@@ -293,7 +293,7 @@ class NodeDesk:
 
     def _answer(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts, Step | None]:
         yes = request.get("yes") is True
-        subject = _id(request, "id")
+        subject = id_in(request, "id")
         unlocked = yes and "token" in request
         if unlocked:
             self._check_unlocked(subject, request, now)
@@ -334,15 +334,15 @@ class NodeDesk:
         return FreezeSaid(found.name, found.rescue, bool(found.frozen), *held), step
 
     def _copy(self, request: Request, now: Now, entropy: bytes) -> tuple[Copied, Step | None]:
-        wallet_id = _id(request, "wallet_id")
-        shown = CopyShown(wallet_id, _bytes(request, "acknowledgement"))
+        wallet_id = id_in(request, "wallet_id")
+        shown = CopyShown(wallet_id, bytes_in(request, "acknowledgement"))
         step = self._say(shown, now, entropy)
         plan = next(plan for plan in self._made() if plan.charter.wallet_id == wallet_id)
         return Copied(True, plan.stage), step
 
     def _give_grant(self, request: Request, now: Now, entropy: bytes) -> tuple[GrantShown, Step | None]:
         self._challenges.check(request, now)
-        given = GrantGiven(_bytes(request, "grant"), _bytes(request, "signature"))
+        given = GrantGiven(bytes_in(request, "grant"), bytes_in(request, "signature"))
         step = self._say(given, now, entropy)
         return grants_facts(self._node, self._judge, now)[-1], step
 
@@ -372,7 +372,7 @@ class NodeDesk:
     def _use_addresses(self, request: Request, now: Now, entropy: bytes) -> tuple[AddressesSaid, Step | None]:
         self._challenges.check(request, now)
         wallet_id = called(text_of(request, "wallet"), self._made()).charter.wallet_id
-        used = AddressesUsed(wallet_id, _index(request, "next_receive"), _index(request, "next_change"))
+        used = AddressesUsed(wallet_id, index_in(request, "next_receive"), index_in(request, "next_change"))
         step = self._say(used, now, entropy)
         return addresses_said(self._node.keygen.wallets[wallet_id]), step
 
@@ -389,24 +389,3 @@ class NodeDesk:
             return self._node.answer(said, now, entropy)
         except NothingToAnswer as nothing:
             raise StateError(str(nothing)) from None
-
-
-def _bytes(request: Request, key: str) -> bytes:
-    try:
-        return bytes.fromhex(text_of(request, key))
-    except ValueError:
-        raise UsageError(f"{key} must be hex") from None
-
-
-def _index(request: Request, key: str) -> int:
-    value = request.get(key)
-    if not isinstance(value, int) or not 0 <= value < 2**31:
-        raise UsageError(f"{key} must be an index")
-    return value
-
-
-def _id(request: Request, key: str) -> bytes:
-    value = _bytes(request, key)
-    if len(value) != 32:
-        raise UsageError(f"{key} must be 32 bytes")
-    return value

@@ -34,8 +34,8 @@ from cluster.owner.reports import (
     WalletBudgets,
 )
 from cluster.records.chain import Record
-from cluster.records.journal import ShadowSaid
 from cluster.records.listed import Listed
+from cluster.records.shadows import ShadowSaid
 from cluster.wallets.wallet import Wallet
 from policy.explaining.budgets import Budget, assumed, bar, budgets
 from policy.explaining.verdict import Explained, explain, explained

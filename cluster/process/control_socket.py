@@ -11,7 +11,6 @@ import json
 import os
 import select
 import socket
-import stat
 import struct
 import sys
 import time
@@ -20,7 +19,8 @@ from pathlib import Path
 
 from msgspec import Struct, to_builtins
 
-from cluster.errors import ClusterError, ConfigError, PeerError, StateError, StorageFault, Waiting, error_of
+from cluster.errors import ClusterError, PeerError, StateError, StorageFault, Waiting, error_of
+from cluster.process.unix_sockets import LOCAL_PEERPID, at_path, check_peer_known, clear_stale, listen, uid_of
 
 __all__ = [
     "MAX_REPLY_BYTES",
@@ -112,9 +112,9 @@ class ControlServer:
         self._handler = handler
         self._clock = clock
         self._clients: list[_Client] = []
-        _check_peer_known()
-        _clear_stale(path)
-        self._listener = _listen(path)
+        check_peer_known()
+        clear_stale(path)
+        self._listener = listen(path, MAX_CLIENTS)
 
     def pollables(self) -> tuple[tuple[int, int], ...]:
         """File descriptors with poll flags; ask again before each poll."""
@@ -154,7 +154,7 @@ class ControlServer:
             except OSError:
                 return
             connection.setblocking(False)
-            if _uid_of(connection) == os.geteuid():
+            if uid_of(connection) == os.geteuid():
                 self._clients.append(_Client(connection, self._clock() + REQUEST_S))
             else:
                 connection.close()
@@ -257,8 +257,8 @@ def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout_s)
         try:
-            _at(path, connection.connect)
-            if _uid_of(connection) != os.geteuid():
+            at_path(path, connection.connect)
+            if uid_of(connection) != os.geteuid():
                 raise PeerError(f"{path}: a process of another user listens here")
             connection.sendall(line)
             return _decoded(_read_line(connection, end))
@@ -275,14 +275,14 @@ def process_at(path: Path) -> int:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(REQUEST_S)
         try:
-            _at(path, connection.connect)
-            if _uid_of(connection) != os.geteuid():
+            at_path(path, connection.connect)
+            if uid_of(connection) != os.geteuid():
                 return 0
             if sys.platform == "linux":
                 return int(
                     struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
                 )
-            return int(struct.unpack("i", connection.getsockopt(0, _LOCAL_PEERPID, 4))[0])
+            return int(struct.unpack("i", connection.getsockopt(0, LOCAL_PEERPID, 4))[0])
         except OSError:
             return 0
 
@@ -325,77 +325,3 @@ def _decoded(line: bytes) -> dict[str, object]:
     except (ValueError, RecursionError, KeyError, TypeError):
         raise PeerError("the reply makes no sense") from None
     raise error
-
-
-def _clear_stale(path: Path) -> None:
-    """Remove a socket that nobody listens at; StateError if somebody does, or if it is no socket."""
-    try:
-        mode = path.lstat().st_mode
-    except FileNotFoundError:
-        return
-    if not stat.S_ISSOCK(mode):
-        raise StateError(f"{path}: this is not a socket; move it away")
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-        probe.settimeout(1)
-        try:
-            _at(path, probe.connect)
-        except (ConnectionRefusedError, FileNotFoundError):
-            path.unlink(missing_ok=True)
-            return
-        except OSError:
-            pass  # a full queue, or a slow answer: somebody lives there
-    raise StateError(f"{path}: another Assent process is already running here")
-
-
-def _listen(path: Path) -> socket.socket:
-    listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    before = os.umask(0o177)
-    try:
-        _at(path, listener.bind)
-        path.chmod(0o600)
-        listener.listen(MAX_CLIENTS)
-        listener.setblocking(False)
-    except OSError as error:
-        listener.close()
-        raise StateError(f"{path}: cannot listen here ({(error.strerror or str(error)).lower()})") from None
-    finally:
-        os.umask(before)
-    return listener
-
-
-def _at(path: Path, act: Callable[[str], None]) -> None:
-    """Bind or connect to a path of any length: the system allows about 100 characters, a directory handle helps."""
-    try:
-        act(str(path))
-        return
-    except OSError as error:
-        if error.errno is not None or sys.platform != "linux":
-            raise
-    directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        act(f"/proc/self/fd/{directory}/{path.name}")
-    finally:
-        os.close(directory)
-
-
-_LOCAL_PEERPID = 2  # macOS
-_LOCAL_PEERCRED = 1  # SOL_LOCAL is 0; the number is the same on macOS and the BSDs
-
-
-def _uid_of(connection: socket.socket) -> int:
-    """The user at the other end, as the system says; -1 if it does not say."""
-    try:
-        if sys.platform == "linux":
-            return int(
-                struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[1]
-            )
-        return int(struct.unpack_from("2I", connection.getsockopt(0, _LOCAL_PEERCRED, 76))[1])
-    except (OSError, struct.error):
-        return -1
-
-
-def _check_peer_known() -> None:
-    left, right = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
-    with left, right:
-        if _uid_of(left) != os.geteuid():
-            raise ConfigError("this system does not say which user calls; refusing to open a control socket")

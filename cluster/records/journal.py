@@ -42,6 +42,7 @@ from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeIssued, Fr
 from cluster.records.heads import LineageKept, PeerDoubted, PeerHeads, PeerTrusted, QuarantineKept
 from cluster.records.held import SessionKept, WalletHeld
 from cluster.records.offline import KeygenDealt, OfflineHeard, PoolDrawn, PoolKept, PoolMoved, VisitKept
+from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
 from cluster.records.snapshots import SnapshotKept
 from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
 from cluster.records.swaps import SwapKept, SwapLocked
@@ -219,33 +220,6 @@ class FrozenKept(Body, frozen=True):
 
 class ThawedKept(Body, frozen=True):
     """The owner lets the wallet spend again at this node."""
-
-
-class ShadowKept(Body, frozen=True):
-    """The owner put a draft in the shadow of the policy: its text, and the text of the profile that it extends."""
-
-    text: str
-    base: str
-
-
-class ShadowListsKept(ShadowKept, frozen=True):
-    """The same of a draft that names files of payees, with their content."""
-
-    payees: Payees
-
-
-class ShadowEnded(Body, frozen=True):
-    """The draft in the shadow is there no more."""
-
-
-class ShadowSaid(Body, frozen=True):
-    """The draft would have decided otherwise than the policy did (`said`); `note` says why it could not judge."""
-
-    request_id: Bytes32
-    decision: Count
-    said: Count
-    codes: tuple[Code, ...]
-    note: Text
 
 
 class GrantKept(Body, frozen=True):

@@ -12,7 +12,8 @@ from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER, payment
 
 from cluster.cli.commands import run
-from cluster.records.journal import ShadowKept, read
+from cluster.records.journal import read
+from cluster.records.shadows import ShadowKept
 from policy.explaining.budgets import BAR_WIDTH, bar
 
 TO = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"

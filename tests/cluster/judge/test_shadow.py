@@ -14,7 +14,8 @@ from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowWord
 from cluster.letters.kinds import Decision
 from cluster.node.owner_words import Answer, NothingToAnswer
 from cluster.records.chain import NO_WALLET
-from cluster.records.journal import ShadowEnded, ShadowKept, ShadowSaid, read
+from cluster.records.journal import read
+from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowSaid
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
 
