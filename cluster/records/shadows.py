@@ -16,8 +16,6 @@ from cluster.records.changes import (
     Payees,
 )
 
-Sats = Annotated[int, Meta(ge=0, le=2**53)]
-Text = Annotated[str, Meta(max_length=500)]
 Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 """An outpoint: txid in internal order, and output index."""
 
@@ -46,4 +44,4 @@ class ShadowSaid(Body, frozen=True):
     decision: Count
     said: Count
     codes: tuple[Code, ...]
-    note: Text
+    note: Annotated[str, Meta(max_length=500)]

@@ -278,7 +278,8 @@ def test_nobody_there(path: Path) -> None:
 
 def test_another_user_is_not_heard(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(path, echo):
-        monkeypatch.setattr(module, "_uid_of", lambda _: os.geteuid() + 1)
+        monkeypatch.setattr(module, "uid_of", lambda _: os.geteuid() + 1)
+        monkeypatch.setattr("cluster.process.unix_sockets.uid_of", module.uid_of)
         with pytest.raises(PeerError, match="another user"):
             control_call(path, {})
     with pytest.raises(ConfigError, match="which user"):
@@ -287,7 +288,7 @@ def test_another_user_is_not_heard(path: Path, monkeypatch: pytest.MonkeyPatch) 
 
 def test_another_users_connection_is_closed(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     server = ControlServer(path, echo)
-    monkeypatch.setattr(module, "_uid_of", lambda _: os.geteuid() + 1)
+    monkeypatch.setattr(module, "uid_of", lambda _: os.geteuid() + 1)
     with socket.socket(socket.AF_UNIX) as caller:
         caller.connect(str(path))
         caller.sendall(b"{}\n")
