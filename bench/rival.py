@@ -9,7 +9,7 @@ from statistics import median
 
 from bench.living import living
 
-SETTLE_S = 0.15
+SETTLE_S = 0.4
 """What the nodes do after the client has its transaction counts too."""
 
 

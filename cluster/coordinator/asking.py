@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, State, nodes_of
+from cluster.coordinator.news import News
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import Telling
 from cluster.letters.kinds import Decision, Final, Kind, Propose
@@ -23,9 +24,6 @@ PATIENCE_MS = 1_000
 
 MOST_PATIENCE_MS = 5_000
 
-LATE = 64
-"""Of so many payments a node that could not listen just then hears later."""
-
 
 class Asking:
     """For each wallet, and each way to spend it, who signed last."""
@@ -36,8 +34,7 @@ class Asking:
         self._voice = voice
         self._signed: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
         self._patience_ms = PATIENCE_MS
-        self._ended: dict[bytes, Job] = {}
-        self._late_ms: dict[tuple[bytes, bytes], int] = {}
+        self.news = News(voice)
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
         """Who is asked at once."""
@@ -52,6 +49,7 @@ class Asking:
             return
         if not self._agree(job, turn.now):
             self._signed.pop(_key(job), None)
+            self.news.before_asking(job.spared, turn)
             for node in sorted(job.spared):
                 self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
             job.spared = frozenset()
@@ -61,8 +59,9 @@ class Asking:
         return job.begun_at_ms + self._patience_ms
 
     def ended(self, job: Job, final: Final, turn: Turn) -> None:
-        """A request has its transaction: who was spared hears the end first, and then what it was about."""
-        if self._agree(job, turn.now):  # nobody was waited for
+        """A request has its transaction: all nodes hear of it, and those who signed are asked first the next time."""
+        agreed = self._agree(job, turn.now)
+        if agreed:  # nobody was waited for
             took_ms = turn.now.monotonic_ms - job.begun_at_ms
             self._patience_ms = min(max(PATIENCE_MS, 3 * took_ms), MOST_PATIENCE_MS)
         signers = tuple(
@@ -72,33 +71,11 @@ class Asking:
         )
         quorums = job.subject.quorums
         is_preferred = quorums is None or frozenset(final.signers) == quorums[0]
-        if is_preferred and self._agree(job, turn.now) and set(signers) <= job.verdicts.keys():
+        if is_preferred and agreed and set(signers) <= job.verdicts.keys():
             self._signed[_key(job)] = signers
         else:
             self._signed.pop(_key(job), None)
-        for node in sorted(job.spared):
-            self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
-        if job.spared:
-            self._ended[job.subject.request_id] = job
-            for request_id in tuple(self._ended)[:-LATE]:
-                del self._ended[request_id]
-
-    def busy(self, node: bytes, request_id: bytes, wait_ms: int, now: Now) -> None:
-        """A node has just started, say, and could not take a payment that was made without it."""
-        job = self._ended.get(request_id)
-        if job is not None and node in job.spared:
-            self._late_ms[request_id, node] = now.monotonic_ms + wait_ms
-
-    def tell_late(self, turn: Turn) -> list[int]:
-        """Tell those again whose time has come; when the next ones are due."""
-        for (request_id, node), due_ms in tuple(self._late_ms.items()):
-            if due_ms <= turn.now.monotonic_ms:
-                del self._late_ms[request_id, node]
-                job = self._ended.get(request_id)
-                if job is not None and job.final is not None:
-                    turn.tell_of(job, Kind.FINAL, node, job.final)
-                    self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
-        return list(self._late_ms.values())
+        self.news.ended(job, final, turn)
 
     def _agree(self, job: Job, now: Now) -> bool:
         """Whether all who were asked approved, or may yet, and are enough."""

@@ -284,8 +284,6 @@ class Sessions:
         )
         turn.note(kept, wallet.wallet_id)
         self._voice.tell_client(job, subject.client, turn)
-        for member in wallet.charter.members:
-            turn.tell_of(job, Kind.FINAL, member.identity, final)
         self._asking.ended(job, final, turn)
 
     def _convict(

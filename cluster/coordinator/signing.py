@@ -96,6 +96,7 @@ class SigningDesk:
         turn.note(RequestKept(turn.now.wall_ms, letter.signed), header.wallet_id)
         asked = self._asking.first(wallet, wallet.routes[letter.body.leaf], turn.now)
         self._asked[header.request_id] = (turn.now.monotonic_ms, asked)
+        self._asking.news.before_asking(asked, turn)
         for node in asked:
             self._voice.propose(letter, node, turn)
 
@@ -180,7 +181,7 @@ class SigningDesk:
         if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
             if isinstance(letter.body, Busy):
                 wait_ms = max(REPEAT_MS, min(letter.body.retry_after_ms, MAX_RETRY_MS))
-                self._asking.busy(node, trace.request_id, wait_ms, turn.now)
+                self._asking.news.busy(node, trace.request_id, wait_ms, turn.now)
             self._tell_node(trace.final, letter, turn)
             return
         job = self.jobs.whole.get(letter.header.request_id)
@@ -292,7 +293,7 @@ class SigningDesk:
         if self.jobs.unread:
             return turn.now.monotonic_ms
         self.jobs.sweep(turn.now.wall_ms)
-        late = self._asking.tell_late(turn)
+        late = self._asking.news.tick(turn)
         jobs = self.jobs.open()
         now_ms = turn.now.monotonic_ms
         if self._looked_at_ms is None or now_ms - self._looked_at_ms >= LOOK_EVERY_MS:
