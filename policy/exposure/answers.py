@@ -73,12 +73,13 @@ class Member:
     """A node of the wallet: its role, and its profile as the survey asks it.
 
     A fee is what every spend pays to somebody else, so spends made up here pay none and profiles are asked without
-    their least fee. `digest` stays that of the profile in force.
+    their least fee. `digest` stays that of the profile in force. Where `is_unaided`, no yes and no grant is tried.
     """
 
     role: str
     profile: Profile
     digest: bytes
+    is_unaided: bool = False
 
     @classmethod
     def of(cls, role: str, profile: Profile) -> Member:
@@ -101,6 +102,7 @@ class Member:
                 *([False, True] if useful else [False] for useful in (owner, people, grant, wait))
             )
         ]
+        found = [need for need in found if not (self.is_unaided and need.humans)]
         return tuple(sorted(found, key=lambda n: (n.owner + n.people + n.grant, n.wait, n)))
 
 

@@ -65,7 +65,8 @@ def cells(
 ) -> Iterator[Cell]:
     """What each node says, for every place, circumstance and band; the largest amount of a band speaks for it."""
     for now in nows:
-        cuts = {cut for member in members for cut in thresholds(member.profile, wallet, now.outputs)}
+        own = {member.role: set(thresholds(member.profile, wallet, now.outputs)) for member in members}
+        cuts = set[int]().union(*own.values())
         for place in places:
             least = place.least_sats * now.outputs
             if place.own:
@@ -73,8 +74,11 @@ def cells(
             # Nothing leaves to the wallet itself, so amounts make no difference.
             inner = [] if place.own else sorted(cut for cut in cuts if least <= cut < MAX_MONEY_SATS)
             edges = [least - 1, *inner, MAX_MONEY_SATS]
+            answers: dict[str, Answer] = {}
             for above, up_to in pairwise(edges):
-                answers = {m.role: ask(m, place, up_to, now, wallet) for m in members}
+                # A node changes its mind only at a threshold of its own.
+                asked = [m for m in members if not answers or above in own[m.role]]
+                answers = answers | {m.role: ask(m, place, up_to, now, wallet) for m in asked}
                 yield Cell(place, now, above, up_to, answers)
 
 

@@ -212,7 +212,7 @@ class Thefts:
             self._faces[member.role] = tuple(replace(member, profile=face) for face in found)
         payable = [place for place in places if not place.own]
         every = [
-            replace(face, role=f"{role}#{number}")
+            replace(face, role=f"{role}#{number}", is_unaided=True)
             for role, found in self._faces.items()
             for number, face in enumerate(found)
         ]
