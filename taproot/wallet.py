@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 
+from msgspec import Struct
+
 from curve import Point, Tweak, TweakContext, tagged_hash, tweaked_key
 from taproot.checksum import with_checksum
 from taproot.keys import ExtendedKey, WalletKey
@@ -50,8 +52,7 @@ def output_script(output_key: bytes) -> bytes:
     return b"\x51\x20" + output_key
 
 
-@dataclass(frozen=True, slots=True)
-class Child:
+class Child(Struct, frozen=True):
     """One address of the wallet: how the wallet key becomes its output key.
 
     `internal_key` and `output_key` are x-only (32 bytes). `tweaks` are two plain ones (BIP 32: branch, index)

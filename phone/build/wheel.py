@@ -21,7 +21,11 @@ def wheel(page: Path, into: Path) -> Path:
     with TemporaryDirectory() as folder:
         work = Path(folder)
         with tarfile.open(_built("sdist", ROOT, work)) as archive:
-            archive.extractall(work / "source", filter="data")
+            for member in archive:  # not `extractall`: Debian 12's Python has no filter for it
+                if (content := archive.extractfile(member)) is not None:
+                    file = work / "source" / member.name
+                    file.parent.mkdir(parents=True, exist_ok=True)
+                    file.write_bytes(content.read())
         [source] = (work / "source").iterdir()
         published(page, source / "cluster" / "shipped" / "phone")
         into.mkdir(parents=True, exist_ok=True)
