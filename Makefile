@@ -12,8 +12,8 @@ unexport PYTHONDONTWRITEBYTECODE
 VECTORS ?= ../shared/vectors
 SEEDS ?= 1-100
 PYTEST_ARGS ?=
-# Tests of real processes wait for half of their time: four workers keep two cores busy.
-WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2)))
+# Tests of real processes wait for half of their time: five workers keep two cores busy.
+WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2 + 1)))
 
 help:
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"

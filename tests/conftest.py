@@ -17,9 +17,11 @@ from hypothesis import HealthCheck, settings
 from worlds import once
 from worlds.ports import free_port
 
+from cluster.roster.roster import WORDS_MEMORY_BYTES
+
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
-LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_policy_leak"}
+LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_tour"}
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
@@ -62,6 +64,22 @@ def _nothing_is_done_twice() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _twelve_words_are_cheap() -> Iterator[None]:
+    """In this process and the warm ones. The real ones take a second for each roster, charter and wallet."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024)
+        yield
+
+
+@pytest.fixture(scope="module")
+def real_words() -> Iterator[None]:
+    """For tests that compare twelve words with known ones, or with those of a process that starts from nothing."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", WORDS_MEMORY_BYTES)
+        yield
+
+
 def pytest_configure() -> None:
     """Collecting makes a million objects and little garbage."""
     gc.set_threshold(50_000)
@@ -79,6 +97,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     waiting = [file for file in files if file.parent.parent == HERE and file.parent.name in WAITING]
     computing = [file for file in files if file not in waiting]
     places = {file: at / len(computing) for at, file in enumerate(computing)}
-    places |= {file: 0.55 * at / len(waiting) for at, file in enumerate(waiting)}
+    places |= {file: 0.7 * at / len(waiting) for at, file in enumerate(waiting)}
     places |= {file: -1 for file in files if file.stem in LONGEST}
     items.sort(key=lambda item: places[item.path])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 
 import pytest
@@ -9,19 +10,14 @@ from worlds.world import World
 
 SCHEMES = ("frost", "musig2")
 EVERY_SCHEME = {
-    "test_attack_policy",
-    "test_hostile_policies",
-    "test_property_budget",
     "test_property_keygen",
     "test_property_letters",
     "test_property_psbt",
     "test_property_signing",
     "test_quorums_on_chain",
     "test_story_away",
-    "test_story_clocks",
     "test_story_crash",
     "test_story_drill",
-    "test_story_freeze",
     "test_story_rescue",
     "test_story_rescue_people",
     "test_story_evil_coordinator",
@@ -32,12 +28,24 @@ EVERY_SCHEME = {
     "test_story_leaves",
     "test_story_limits",
     "test_story_network",
-    "test_story_policy_actions",
     "test_story_robust",
     "test_story_second_locks",
     "test_story_stale_orders",
 }
 """The modules whose tests run once for each scheme."""
+
+ABOVE_THE_SCHEME = {
+    "test_attack_policy",
+    "test_hostile_policies",
+    "test_property_budget",
+    "test_story_clocks",
+    "test_story_freeze",
+    "test_story_policy_actions",
+}
+"""These are about judging, which knows no scheme: told for both only with `ASSENT_STORIES=all`."""
+
+if os.environ.get("ASSENT_STORIES") == "all":
+    EVERY_SCHEME |= ABOVE_THE_SCHEME
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

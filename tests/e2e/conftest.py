@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -9,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from e2e import stretched
 from e2e.crash_cluster import CrashCluster, profiles
 from e2e.joined import Devices, Purse
 from e2e.tour import REPOSITORY
@@ -64,4 +66,6 @@ def binaries(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for package in Path(sysconfig.get_path("purelib")).iterdir():
         if "assent" not in package.name and not (packages / package.name).exists():
             (packages / package.name).symlink_to(package)
+    shutil.copy(stretched.__file__, packages)
+    (packages / "stretched.pth").write_text(f"import stretched; stretched.share({str(folder)!r})\n")
     return python.parent

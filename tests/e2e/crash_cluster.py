@@ -11,6 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from multiprocessing.connection import wait
 from pathlib import Path
 
 from e2e.crash_launcher import Moment
@@ -66,6 +67,7 @@ class CrashCluster(Overheard, Owners):
 
     scheme: str = "frost"
     known: dict[str, PublicWallet] = field(default_factory=dict)
+    spawned: set[int] = field(default_factory=set)
     is_cold: bool = False
     """Whether nodes and coordinator start from nothing: for a look at their memory, their rights or their start."""
 
@@ -115,18 +117,15 @@ class CrashCluster(Overheard, Owners):
     def spawn(self, name: str) -> None:
         """Start a process, and do not wait for it."""
         role = COORDINATOR if name == COORDINATOR else "node"
-        typed = [*self.words(name, role, "run", passphrase=True), "--json"]
-        with (self.root / f"{name}.log").open("ab") as sink, self.ready(name).open("wb") as said:
-            self.running[name] = subprocess.Popen(typed, stdin=subprocess.DEVNULL, stdout=said, stderr=sink)
-
-    def ready(self, name: str) -> Path:
-        """What a process that was spawned prints: a line once it is up."""
-        return self.root / f"{name}.ready"
+        with (self.root / f"{name}.log").open("ab") as sink:
+            self.running[name] = self._opened(self.words(name, role, "run", passphrase=True), sink)
+        self.spawned.add(self.running[name].pid)
 
     def is_up(self, name: str) -> bool:
         """Whether a process lives and has said that it is ready."""
-        said = self.ready(name)
-        return self.running[name].poll() is None and (not said.exists() or said.read_bytes() != b"")
+        process = self.running[name]
+        has_spoken = process.pid not in self.spawned or bool(wait([process.stdout], 0))
+        return has_spoken and process.poll() is None
 
     def forget(self, name: str) -> None:
         """Take note that a process has ended."""

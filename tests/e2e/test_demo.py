@@ -1,4 +1,4 @@
-"""`assent demo --json`, run once as a person would, and everything it says checked by somebody else."""
+"""`assent demo --json`, run once from an installed wheel, and everything it says checked by somebody else."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from typing import Any
 import pbk
 import pytest
 import wallycore
+from e2e.tour import Tour
 from worlds.bitcoin_rules import core_accepts
 
 from cluster.demo.demo import FRIEND, PAID_SATS, STRANGER
@@ -53,18 +54,14 @@ class Ran:
         return DataDir(self.root / name, "regtest")
 
 
-def demo(root: Path) -> subprocess.CompletedProcess[str]:
-    program = LocalCluster(root, {}).program("demo")
-    typed = [*program, "demo", "--json", "--dir", str(root)]
-    return subprocess.run(
-        typed, capture_output=True, text=True, timeout=240, stdin=subprocess.DEVNULL, check=False
-    )
+def demo(binaries: Path, root: Path) -> subprocess.CompletedProcess[str]:
+    return Tour(root.parent, binaries=binaries).assent("demo", "--json", "--dir", str(root), timeout_s=280)
 
 
 @pytest.fixture(scope="module")
-def ran(tmp_path_factory: pytest.TempPathFactory) -> Ran:
+def ran(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Ran:
     root = tmp_path_factory.mktemp("demo") / "cluster"
-    done = demo(root)
+    done = demo(binaries, root)
     assert done.returncode == 0, done.stderr
     return Ran(root, json.loads(done.stdout), done.stdout, done.stderr)
 
@@ -189,9 +186,9 @@ def runs_of(words: Sequence[str], length: int) -> list[Sequence[str]]:
     return [words[start : start + length] for start in range(len(words) - length + 1)]
 
 
-def test_a_directory_that_exists_is_refused_and_stays_as_it_is(tmp_path: Path) -> None:
+def test_a_directory_that_exists_is_refused_and_stays_as_it_is(binaries: Path, tmp_path: Path) -> None:
     (tmp_path / "mine").write_text("mine")
-    done = demo(tmp_path)
+    done = demo(binaries, tmp_path)
     assert done.returncode == 2
     assert done.stderr.splitlines() == [
         f"assent: --dir {tmp_path}: this exists already; name a directory that does not"

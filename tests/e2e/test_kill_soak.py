@@ -133,7 +133,7 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     taken: list[float] = []
-    with CrashCluster(root, profiles(), kdf_memory_mib=19, is_cold=True) as cluster:
+    with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
         cluster.start(COORDINATOR, *cluster.nodes)
         done = cluster.keygen("w", 2)
         cluster.await_wallet("w", done.need()["descriptor"])

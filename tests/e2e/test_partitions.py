@@ -38,10 +38,10 @@ class Parted(CrashCluster):
 
     lines: Cables | None = None
 
-    def program(self, name: str) -> list[str]:
-        """Behind its cable, if it has one."""
-        inside = self.lines.inside(name) if self.lines is not None and name in self.lines.names else []
-        return [*inside, *super().program(name)]
+    def words(self, name: str, *typed: str, **how) -> list[str]:
+        """A running node is behind its cable; its owner's commands need no network."""
+        inside = self.lines.inside(name) if self.lines is not None and typed[:2] == ("node", "run") else []
+        return [*inside, *super().words(name, *typed, **how)]
 
 
 @dataclass
@@ -84,11 +84,10 @@ def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Network]
         else:
             endpoint, bind = f"tcp://{BRIDGE_ADDRESS}:{port}", ""
             lines = stack.enter_context(cables(NODES))
-        cluster = Parted(
-            tmp_path / "c", profiles(), kdf_memory_mib=19, endpoint=endpoint, bind=bind, lines=lines
-        )
+        cluster = Parted(tmp_path / "c", profiles(), kdf_memory_mib=19, endpoint=endpoint, bind=bind)
         cluster.create()
         cluster.accept_roster()
+        cluster.lines = lines
         stack.enter_context(cluster)
         if lines is None:
             proxy = stack.enter_context(

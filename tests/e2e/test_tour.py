@@ -84,3 +84,11 @@ def away_and_back(tour: Tour) -> None:
     again = json_of(tour.assent(*sign, "--out", "again.psbt"))
     assert again["transaction"] == done["transaction"]
     assert json_of(tour.assent("status", "--json", "--datadir", "home"))["pending"] == 0
+
+
+def test_the_long_way_is_inside(binaries: Path, tmp_path: Path) -> None:
+    page = tmp_path / TUTORIAL.name
+    page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "the-long-way").stdout)
+    followed = list(blocks(page))
+    assert len(followed) > 20
+    assert followed == list(blocks(TUTORIAL))

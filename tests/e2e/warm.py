@@ -15,20 +15,19 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from hashlib import sha256
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from multiprocessing.util import get_temp_dir
 from pathlib import Path
 from threading import Lock, Timer
-from types import SimpleNamespace
 from typing import IO
 
-from nacl.pwhash import argon2id
+from e2e import stretched
 
 from cluster.cli.commands import _COMMANDS
 from cluster.demo.local_cluster import LocalCluster
 from cluster.process import ownership
+from cluster.roster import roster
 from taproot import WalletPath
 from taproot.wallet import _Derived
 
@@ -138,7 +137,8 @@ def _forked(
 ) -> BaseProcess:
     with _STARTING:
         process = FORKS.Process(
-            target=_become, args=(partial(connect, *ends), typed, dict(env), Path(get_temp_dir()))
+            target=_become,
+            args=(partial(connect, *ends), typed, dict(env), Path(get_temp_dir()), roster.WORDS_MEMORY_BYTES),
         )
         process.start()
         # Else each start asks how the others ended, and takes the answer from a thread that waits for it.
@@ -159,22 +159,12 @@ def _seated(terminal: Connection) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-def _once(folder: Path, key: object, compute: Callable[[], object]):
-    """What the first process that asked has computed."""
-    file = folder / sha256(repr(key).encode()).hexdigest()
-    if not file.exists():
-        own = file.with_suffix(f".{os.getpid()}")
-        own.write_bytes(pickle.dumps(compute()))
-        own.replace(file)
-    return pickle.loads(file.read_bytes())
-
-
 def _share(folder: Path) -> None:
-    """Every party computes the same twelve words and 2,000 addresses, and looks through the same packages."""
-    extend = _Derived._extend
+    """Every party computes the same keys and 2,000 addresses, and looks through the same packages.
 
-    def stretching(*given: object, **cost: int) -> bytes:
-        return _once(folder, (given, cost), lambda: argon2id.kdf(*given, **cost))
+    Addresses are derived when a request needs them; only processes that start from nothing work ahead.
+    """
+    extend, look = _Derived._extend, ownership._claimed_by_another
 
     def extending(derived: _Derived, branch: int, wanted: bytes) -> WalletPath | None:
         first = derived._next[branch]
@@ -184,17 +174,25 @@ def _share(folder: Path) -> None:
             derived._children.update(zip(paths, children, strict=True))
         return extend(derived, branch, wanted)
 
-    sys.modules["cluster.roster.roster"].argon2id = SimpleNamespace(kdf=stretching)
+    stretched.share(folder)
     _Derived._extend = extending
-    ownership._claimed_by_another = partial(_once, folder, sys.path, ownership._claimed_by_another)
+    _Derived.look_ahead = lambda *_: False
+    ownership._claimed_by_another = partial(_once, folder, sys.path, look)
 
 
-def _become(connect: Callable[[], None], typed: Sequence[str], env: dict[str, str], shared: Path) -> None:
+def _once(folder: Path, key: object, compute: Callable[[], object]):
+    return pickle.loads(stretched.once(folder, key, lambda: pickle.dumps(compute())))
+
+
+def _become(
+    connect: Callable[[], None], typed: Sequence[str], env: dict[str, str], shared: Path, words_bytes: int
+) -> None:
     """This process is the program from here on."""
     gc.freeze()
     os.environ.clear()
     os.environ.update(env)
     _share(shared)
+    roster.WORDS_MEMORY_BYTES = words_bytes
     connect()
     sys.stdout, sys.stderr = os.fdopen(1, "w"), os.fdopen(2, "w", buffering=1)
     sys.argv = [word for word in typed if word != sys.executable]

@@ -6,7 +6,8 @@ const packages = createRequire(`${process.env.ASSENT_BROWSER_PACKAGES}/package.j
 const { chromium } = packages("playwright-core");
 const browser = await chromium.launch({
   executablePath: process.env.ASSENT_CHROMIUM,
-  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"],
+  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run",
+    ...process.argv.slice(2)],
 });
 const phones = new Map();
 
@@ -83,8 +84,8 @@ const acts = {
     return [...out, ...small].map((one) => one.outerHTML.slice(0, 150));
   }),
   async axe({ page }) {
-    await page.evaluate(`${packages("axe-core").source};0`);
-    const { violations } = await page.evaluate(() => window.axe.run());
+    if (await page.evaluate(() => !window.axe)) await page.evaluate(`${packages("axe-core").source};0`);
+    const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
     return violations.map(({ id, impact, nodes }) => ({ id, impact, where: nodes.map(({ html }) => html.slice(0, 200)) }));
   },
   async close({ context }, { phone }) {

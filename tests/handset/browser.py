@@ -26,17 +26,19 @@ def missing() -> str:
     return "" if (PACKAGES / "node_modules" / "playwright-core").is_dir() else "`make browser` was not run"
 
 
-def _chromium() -> str:
-    return os.environ.get("ASSENT_CHROMIUM") or shutil.which("chromium") or ""
+def _chromium(*, is_light: bool = False) -> str:
+    light = is_light and shutil.which("chromium-headless-shell")
+    return os.environ.get("ASSENT_CHROMIUM") or light or shutil.which("chromium") or ""
 
 
 class Browser:
     """One process of Chromium for all phones of a run."""
 
-    def __init__(self) -> None:
-        known = {"ASSENT_CHROMIUM": _chromium(), "ASSENT_BROWSER_PACKAGES": str(PACKAGES)}
+    def __init__(self, *, is_light: bool = False) -> None:
+        """A light one draws no window around the page, and compiles WebAssembly only once: not for measuring."""
+        known = {"ASSENT_CHROMIUM": _chromium(is_light=is_light), "ASSENT_BROWSER_PACKAGES": str(PACKAGES)}
         self._process = subprocess.Popen(
-            ["node", str(HERE / "browser.mjs")],
+            ["node", str(HERE / "browser.mjs"), *(["--js-flags=--liftoff-only"] if is_light else [])],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env={**os.environ, **known},

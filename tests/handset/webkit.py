@@ -42,6 +42,7 @@ class WebKit(Browser):
             **os.environ,
             "DISPLAY": f":{int(self._screen.stdout.readline())}",
             "WEBKIT_DISABLE_COMPOSITING_MODE": "1",
+            "JSC_useOMGJIT": "0",  # compiling WebAssembly a second time costs more than a test gains
         }
         self._process = subprocess.Popen(["WebKitWebDriver", f"--port={self._port}"], env=env, **quiet)
         self._until(lambda: self._ask("GET", "/status"))

@@ -32,7 +32,7 @@ def browser() -> Iterator[Browser]:
     """One Chromium for all tests."""
     if why := missing():
         pytest.skip(f"NO BROWSER TEST OF THE PHONE: {why}")
-    found = Browser()
+    found = Browser(is_light=True)
     yield found
     found.close()
 

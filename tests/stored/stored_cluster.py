@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
-import tarfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -67,8 +67,9 @@ def opened(archive: Path, root: Path) -> Iterator[StoredCluster]:
 
 def unpacked(archive: Path, root: Path) -> StoredCluster:
     """An archive's cluster below `root`, at rest, and at the hour when it was left."""
-    with tarfile.open(archive) as tar:
-        tar.extractall(root, filter=_private)
+    root.mkdir(parents=True, exist_ok=True)
+    private = ("--no-same-owner", "--no-same-permissions")
+    subprocess.run(["tar", "-xf", archive, "-C", root, *private], umask=0o077, check=True)
     [file] = root.glob("*/facts.json")
     facts = json.loads(file.read_text())
     parties = {path.stem for path in file.parent.glob("*.passphrase")}
@@ -91,8 +92,3 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
 def records_of(root: Path, party: str) -> list[Record]:
     """Everything that a party wrote down."""
     return [row.record for row in read_chain(DataDir(root / party, NETWORK).database).rows]
-
-
-def _private(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
-    """Python's filter for foreign archives forgets that a folder was private, and the program insists on it."""
-    return tarfile.data_filter(member, path).replace(mode=member.mode & 0o700)

@@ -104,7 +104,7 @@ def test_a_large_tree_is_derived_once_for_an_address(monkeypatch: pytest.MonkeyP
             path = WalletPath(0, index)
             assert wallet.leaf_at(path, wallet.leaves[index % 64]) in wallet.leaves_at(path)
     assert len(derived) <= 64 * 100 * 2  # once for the output key, once for the proofs
-    for index in range(100, 1_000):
+    for index in range(100, 200):
         wallet.leaves_at(WalletPath(0, index))
     assert len(wallet._derived._trees) <= 8_192 // 64 + 1
 

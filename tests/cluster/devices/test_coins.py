@@ -42,7 +42,8 @@ def test_what_core_prints_is_read_to_the_satoshi(wallet: Wallet) -> None:
     assert not others
 
 
-def test_coins_of_others_are_told_and_a_coin_listed_twice_is_one(wallet: Wallet) -> None:
+def test_coins_of_others_are_told_and_a_coin_listed_twice_is_one(wallet: Wallet, monkeypatch) -> None:
+    monkeypatch.setattr("cluster.devices.sweep.MAX_INDEX", 500)
     own = read_scan(scan((wallet.public.script(WalletPath(0, 0)), "0.5"))).coins
     stranger = read_coin(f"{'07' * 32}:3,{ADDRESS},5_000sat", Network.REGTEST)
     mine, others = own_coins(wallet, (*own, *own, stranger))
