@@ -11,6 +11,7 @@ from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.asking import PATIENCE_MS
+from cluster.coordinator.news import GATHER_MS, RUN
 from cluster.letters.codec import Mouth, open_letter
 from cluster.letters.kinds import Decision, Final, Kind, Propose
 from cluster.node.ticket import State
@@ -82,6 +83,33 @@ def test_who_is_not_needed_hears_of_the_payment_and_says_nothing(paid: tuple[Ask
     assert any(
         isinstance(e := read(r), JudgedKept) and e.request_id == request_id for r in world.seats[spare].disk
     )
+
+
+def run_of(world, wallet, count):
+    ids = []
+    for number in range(count):
+        view = world.request(wallet, payment(wallet, label=f"run {number}"))
+        assert world.run(lambda view=view: view.final is not None)
+        ids.append(view.subject.request_id)
+    return ids
+
+
+def test_of_a_run_of_payments_it_hears_together_and_misses_none(paid):
+    world, wallet, spare = paid
+    before = world.heard(spare, Kind.FINAL)
+    ids = run_of(world, wallet, RUN + 2)
+    assert world.heard(spare, Kind.FINAL) == before + RUN
+    world.run(ms=GATHER_MS + 20)
+    assert {world.node(spare).signing.tickets.trace(one).state for one in ids} == {State.FINAL}
+
+
+def test_it_has_heard_of_the_whole_run_before_it_judges_the_next(paid):
+    world, wallet, spare = paid
+    ids = run_of(world, wallet, RUN + 2)
+    world.minds[next(name for name in world.node_names if name != spare)] = Decision.REFUSE
+    ids.append(pay(world, wallet, "next")[0])
+    judged = [e.request_id for e in map(read, world.seats[spare].disk) if isinstance(e, JudgedKept)]
+    assert judged[1:] == ids
 
 
 def test_a_wait_ends_with_the_payment(paid: tuple[Asked, Wallet, str]) -> None:

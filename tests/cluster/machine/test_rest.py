@@ -1,0 +1,22 @@
+"""Desks are woken when they are due or disturbed, and at no other letter."""
+
+from types import SimpleNamespace
+
+from cluster.machine.rest import LONGEST_MS, Rest
+from cluster.machine.step import Now
+
+
+def test_desks_rest_until_they_are_due_or_disturbed():
+    rest, woken = Rest(), []
+
+    def wake(turn):
+        woken.append(turn.now.monotonic_ms)
+        return None, 50 if turn.now.monotonic_ms < 50 else None
+
+    def tick(*moments):
+        return [rest.tick(wake, SimpleNamespace(now=Now(0, ms))) for ms in moments]
+
+    assert tick(0, 49, 50, 51) == [50, 50, None, None]
+    rest.disturb()
+    tick(60, 59 + LONGEST_MS, 60 + LONGEST_MS)
+    assert woken == [0, 50, 60, 60 + LONGEST_MS]
