@@ -78,7 +78,9 @@ class Server(Headed):
         while at < tip:
             with believed(self.where):
                 batch = [BlockHeader.parse(raw) for raw in ask(at + 1, min(HEADS_AT_ONCE, tip - at))]
-                if not batch or not heads.connect(batch, int(time.time())):
+                if not batch or batch[0].previous_block_hash != heads.hash_at(at):
+                    raise ChainFault(f"{self.where}: not the headers asked for")
+                if not heads.connect(batch, int(time.time())):
                     raise ChainFault(f"{self.where}: it follows a chain with less work than another")
                 at += len(batch)
         if tip < min(known, heads.height):

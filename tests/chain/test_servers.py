@@ -118,6 +118,15 @@ def test_another_command_brings_the_same_headers_meanwhile(core, rpc, tmp_path, 
         assert one.follow().height == core.node("getblockcount")
 
 
+@pytest.mark.parametrize(("claimed", "has"), [(5_000, 104), (104, 2)])
+def test_known_headers_in_place_of_those_asked_for_are_no_progress(rpc, tmp_path, claimed, has):
+    with closing(reach(tmp_path / "headers.sqlite3", "regtest", [rpc])) as source:
+        source.follow()
+        known = source._headers(0, has + 1)
+        with pytest.raises(ChainFault, match="not the headers asked for"):
+            source._catch_up(lambda: claimed, lambda first, count: [known[min(first, has)]])
+
+
 def test_what_the_network_refuses_is_said_with_its_reason(source: Source, core: CoreDouble) -> None:
     block = core.node("getblock", core.node("getblockhash", 1), 0)
     minted = Tx.parse(bytes.fromhex(block)[81:]).serialize(include_witness=True)
