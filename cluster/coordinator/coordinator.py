@@ -144,7 +144,7 @@ class Coordinator:
                 snapshot_of(
                     self._chain.standing(),
                     turn.head,
-                    lambda entry, _: jobs.needs(entry),
+                    lambda entry, _: jobs.needs(entry) and self.policies.needs(entry, now.wall_ms),
                     at_ms=now.wall_ms,
                     ended=jobs.counts_away(),
                 )

@@ -4,7 +4,7 @@ In memory only, as every node announces its change again: the newest announcemen
 and what people said of it. So much may be of one node, whatever it announces: `MAX_ANNOUNCED` changes and
 `MAX_KEPT_BYTES`, so that a node which floods the coordinator only makes its own older announcements be forgotten.
 
-One thing is written down: a person's no to an offline node's change, which must outlast the wait for the next visit.
+An offline node repeats nothing until its next visit, so its announcements and people's noes to them are written down.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from cluster.letters.states import Told
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.records.chain import Body
-from cluster.records.changes import ChangeEnded, ConsentKept
+from cluster.records.changes import ChangeEnded, ChangeHeard, ConsentKept
 from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
 
@@ -44,6 +44,11 @@ MAX_KEPT_BYTES = 1024 * 1024
 MAX_VETOES = 64
 """So many of one person, for one node, wait on the disk."""
 
+MAX_A_DAY = 8
+"""So many announcements of one offline node are written down in 24 hours."""
+
+_DAY_MS = 24 * 3_600_000
+
 
 @dataclass(slots=True)
 class _Announced:
@@ -53,6 +58,7 @@ class _Announced:
     letter: Letter
     until_ms: int
     ended: Letter | None = None
+    is_written: bool = False
 
 
 class PolicyCarrier:
@@ -66,6 +72,7 @@ class PolicyCarrier:
         self._announced: dict[bytes, list[_Announced]] = {}
         self._mailbox = mailbox
         self._vetoes: dict[tuple[bytes, bytes, bytes], Letter] = {}
+        self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
 
     def apply(self, entry: Body) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
@@ -73,8 +80,21 @@ class PolicyCarrier:
             letter = stored_letter(entry.letter)
             assert isinstance(letter.body, PolicyConsent)
             self._vetoes[letter.body.node, entry.change_id, entry.who] = letter
+        elif isinstance(entry, ChangeHeard):
+            letter = stored_letter(entry.letter)
+            before = self._written_at_ms.get(letter.header.sender, ())
+            self._written_at_ms[letter.header.sender] = (*before, entry.at_ms)[-MAX_A_DAY:]
+            self._take(letter, entry.at_ms, is_written=True)
         elif isinstance(entry, ChangeEnded):
+            found = self._find(entry.change_id)
+            if found is not None and found.ended is None:  # a restart lacks the letter that proves its end
+                self._announced[found.terms.node].remove(found)
             self._vetoes = {key: one for key, one in self._vetoes.items() if key[1] != entry.change_id}
+
+    @staticmethod
+    def needs(entry: Body, wall_ms: int) -> bool:
+        """False for an announcement that a start would forget at once."""
+        return not isinstance(entry, ChangeHeard) or entry.at_ms + TRIP_MS >= wall_ms
 
     def carry(self, letter: Letter, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
@@ -162,22 +182,32 @@ class PolicyCarrier:
     # What is kept.
 
     def _announce(self, letter: Letter, turn: Turn) -> None:
-        """Keep it in place of its node's older one for that wallet id; what people said of it is carried again."""
+        """Keep it; what people said of it is carried again."""
         self._forget_old(turn)
+        node, wall_ms, change_id = letter.header.sender, turn.now.wall_ms, terms_of(letter).id
+        old = self._find(change_id)
+        is_new = old is None or (old.letter != letter and old.ended is None)
+        today = sum(at_ms > wall_ms - _DAY_MS for at_ms in self._written_at_ms.get(node, ()))
+        if node in self._offline and is_new and today < MAX_A_DAY:
+            turn.note(ChangeHeard(wall_ms, letter.signed), letter.header.wallet_id)
+        else:
+            self._take(letter, wall_ms)
+        for word in self._words(old).values() if old is not None and old.ended is None else ():
+            if not word.receipts:
+                self._relay(word.letter, node, turn)
+
+    def _take(self, letter: Letter, at_ms: int, *, is_written: bool = False) -> None:
+        """An announcement takes the place of its node's older one for that wallet id."""
         terms, header = terms_of(letter), letter.header
-        until_ms = min(
-            header.expires_at_ms, turn.now.wall_ms + (TRIP_MS if header.sender in self._offline else KEPT_MS)
-        )
+        until_ms = min(header.expires_at_ms, at_ms + (TRIP_MS if header.sender in self._offline else KEPT_MS))
         old = self._find(terms.id)
         new = _Announced(terms, letter, until_ms, None if old is None else old.ended)
+        new.is_written = is_written or (old is not None and old.is_written)
         kept = self._announced.get(header.sender, [])
         kept = [*(one for one in kept if one.terms.wallet_id != terms.wallet_id), new]
         while len(kept) > MAX_ANNOUNCED or sum(map(_size, kept)) > MAX_KEPT_BYTES:
             kept = kept[1:]
         self._keep_only(header.sender, kept)
-        for word in self._words(new).values():
-            if not word.receipts and new.ended is None:
-                self._relay(word.letter, header.sender, turn)
 
     def _keep_only(self, node: bytes, kept: list[_Announced]) -> None:
         """What people said of a change goes with its announcement."""
@@ -221,15 +251,17 @@ class PolicyCarrier:
         """A node says how its change ended; who else than the nodes is told: the people who said something of it."""
         body = letter.body
         assert isinstance(body, PolicyEnded)
-        if any(key[:2] == (letter.header.sender, body.change_id) for key in self._vetoes):
+        node, found = letter.header.sender, self._find(body.change_id)
+        is_written = any(key[:2] == (node, body.change_id) for key in self._vetoes)
+        people: list[bytes] = []
+        if found is not None and found.terms.node == node:
+            is_written |= found.is_written and found.ended is None
+            found.ended, people = found.ended or letter, list(self._words(found))
+        if is_written:
             turn.note(
                 ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), letter.header.wallet_id
             )
-        found = self._find(body.change_id)
-        if found is None or found.terms.node != letter.header.sender:
-            return []
-        found.ended = found.ended or letter
-        return list(self._words(found))
+        return people
 
     def _find(self, change_id: bytes) -> _Announced | None:
         return next(

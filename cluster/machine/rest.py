@@ -13,7 +13,7 @@ SIGNING = frozenset(
 """The letters of a signature that goes well."""
 
 LONGEST_MS = 250
-"""So long desks rest at most: some look at the time without naming one."""
+"""After this long, any letter wakes them: some look at the time without naming one."""
 
 
 class Rest:

@@ -187,17 +187,20 @@ def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
         world.later(2 * DAY_MS)
 
 
-@pytest.mark.parametrize("restarts", [0, 1])
+@pytest.mark.parametrize("restarts", ["never", "before the no", "after the no"])
 def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
     small = SMALL.replace("nodes: [role0]", "cancel: [auditor]")
     world = SafeWorld(safe=small, people={"first": ("auditor",)}).with_wallet()
     world.trip(policy=PolicyProposed(small.replace("10_000sat", "50_000sat")))
     world.run(ms=100)
+    if restarts == "before the no":
+        world.restart("coord")
+        world.run(ms=100)
     [change] = world.node("node0").policies.heard.heard
     world.says_of_change("first", change, False)
     world.run(ms=100)
     world.stop("first")
-    for _ in range(restarts):
+    if restarts == "after the no":
         world.restart("coord")
     world.later(8 * DAY_MS)
     world.trip()
