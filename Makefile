@@ -1,6 +1,6 @@
 # The house's front door. `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-fast test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
 
 # The environment is named for what it was made from: the lock, and the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -49,6 +49,10 @@ demo: $(READY)
 
 test: $(READY)
 	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+
+# Compiles the tests, which else every worker does for itself.
+collect: $(READY)
+	@$(PY) -m pytest --collect-only > /dev/null || true
 
 test-fast: $(READY)
 	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)

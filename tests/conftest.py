@@ -10,6 +10,7 @@ import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
+from zlib import crc32
 
 import pytest
 from e2e.terminals import Person
@@ -21,7 +22,7 @@ from cluster.roster.roster import WORDS_MEMORY_BYTES
 
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
-LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_tour"}
+LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses"}
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
@@ -58,7 +59,7 @@ def _local_clusters_keep_their_ports() -> Iterator[None]:
 def _nothing_is_done_twice() -> Iterator[None]:
     """Only for tests: the bench uses the same worlds and people, and measures all of their work."""
     with pytest.MonkeyPatch.context() as patch:
-        for share in (once.addresses, once.signatures, once.commands):
+        for share in (once.addresses, once.signatures, once.texts, once.commands):
             share(patch)
         patch.setattr(Person, "is_warm", True)
         yield
@@ -72,7 +73,7 @@ def _twelve_words_are_cheap() -> Iterator[None]:
         yield
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def real_words() -> Iterator[None]:
     """For tests that compare twelve words with known ones, or with those of a process that starts from nothing."""
     with pytest.MonkeyPatch.context() as patch:
@@ -96,6 +97,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     files = list(dict.fromkeys(item.path for item in items))
     waiting = [file for file in files if file.parent.parent == HERE and file.parent.name in WAITING]
     computing = [file for file in files if file not in waiting]
+    waiting.sort(key=lambda file: crc32(file.name.encode()))  # neighbours wait alike
     places = {file: at / len(computing) for at, file in enumerate(computing)}
     places |= {file: 0.7 * at / len(waiting) for at, file in enumerate(waiting)}
     places |= {file: -1 for file in files if file.stem in LONGEST}

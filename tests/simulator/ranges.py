@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -9,7 +10,9 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
 from multiprocessing import get_context
 
+import pytest
 from simulator.seeds import run_seed
+from worlds import once
 
 PROCESSES = 2
 
@@ -71,9 +74,17 @@ def tell(seed: int) -> Told:
     return Told(seed, outcome.faulty, outcome.requests, outcome.finals, outcome.faults, spent)
 
 
+def _share() -> None:
+    """As in the tests: pure work that all machines of a seed repeat is done once."""
+    gc.freeze()
+    gc.set_threshold(50_000)
+    for share in (once.addresses, once.signatures, once.texts):
+        share(pytest.MonkeyPatch())
+
+
 def told_of(seeds: Iterable[int], processes: int = PROCESSES) -> Iterator[Told]:
     """What came of each seed, in order."""
-    with ProcessPoolExecutor(processes, mp_context=get_context("forkserver")) as pool:
+    with ProcessPoolExecutor(processes, mp_context=get_context("forkserver"), initializer=_share) as pool:
         try:
             yield from pool.map(tell, seeds, chunksize=2)
         finally:

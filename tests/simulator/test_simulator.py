@@ -92,7 +92,9 @@ BROKEN = {
 def test_a_broken_guard_against_losses_is_found(what: str) -> None:
     owner, name, broken, said = BROKEN[what]
     with patch.object(owner, name, broken):
-        assert any(said in run_seed(seed).faulty for seed in LOOK_FOR)
+        assert any(
+            said in run_seed(seed).faulty for seed in dict.fromkeys((6, 5, *LOOK_FOR))
+        )  # the likeliest first
 
 
 @pytest.mark.slow

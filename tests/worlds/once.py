@@ -12,6 +12,8 @@ from worlds.world import TestIdentity
 
 from cluster.letters import codec
 from cluster.process import ownership
+from cluster.settings.files import profile_of_texts
+from curve import schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
@@ -57,6 +59,21 @@ def signatures(patch: pytest.MonkeyPatch) -> None:
 
     patch.setattr(TestIdentity, "sign", signing)
     patch.setattr(codec, "crypto_sign_open", verifying)
+    checked = lru_cache(4_096)(schnorr_verify)
+    for module in (
+        "cluster.wallets.wallet",
+        "frost.certeq",
+        "frost.session",
+        "musig2.session",
+        "taproot.final",
+    ):
+        patch.setattr(f"{module}.schnorr_verify", lambda *given: checked(*map(bytes, given)))
+
+
+def texts(patch: pytest.MonkeyPatch) -> None:
+    """Nodes read the same policies at each start."""
+    patch.setattr("worlds.policed.profile_of_texts", lru_cache(64)(profile_of_texts))
+    patch.setattr("simulator.simulated.profile_of_texts", lru_cache(64)(profile_of_texts))
 
 
 def commands(patch: pytest.MonkeyPatch) -> None:

@@ -224,6 +224,7 @@ def test_a_timeout_is_shown_as_unreachable_and_the_human_yes_outlives_its_sessio
     assert len(used) == len(set(used))
 
 
+@pytest.mark.frost_only("two hours of counting sessions, which knows no scheme")
 @pytest.mark.parametrize("deed", [silent, gone], ids=lambda deed: deed.__name__)
 def test_a_bad_node_cannot_use_up_a_request_while_an_owner_thinks(prepared: Prepared, deed: Misdeed) -> None:
     """One approves, one thwarts, one asks its owner for two hours: the request is alive when the yes comes."""
