@@ -105,4 +105,4 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
   process.stdout.write(`${JSON.stringify(said)}\n`);
 }
-await browser.close();
+process.exit(); // Playwright kills Chromium then; asked to close, it may take half a minute.
