@@ -95,6 +95,18 @@ def whole(place: Path) -> Iterator[Path]:
             new.rename(place)
 
 
+def unpack(archive: Path, place: Path) -> None:
+    """The plain files of a tar archive, all below `place`. Debian 12's Python has no filter for `extractall`."""
+    with tarfile.open(archive) as members:
+        for member in members:
+            file = place / member.name
+            if not file.resolve().is_relative_to(place.resolve()):
+                raise BuildError(f"{archive.name} would write {member.name}, which is outside of its folder")
+            if member.isfile() and (content := members.extractfile(member)) is not None:
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_bytes(content.read())
+
+
 def _kept(name: str, locks: tuple[str | Path, ...], fill: Callable[[Path], None]) -> Path:
     exact = hashlib.sha256(b"".join((HERE / lock).read_bytes() for lock in locks)).hexdigest()[:16]
     place = cache() / f"{name}-{exact}"
@@ -134,8 +146,7 @@ def _sources(place: Path) -> None:
             environment={"PYTHONPATH": str(tools)},
         )
         for archive in (*archives.iterdir(), _crate(Path(beside))):
-            with tarfile.open(archive) as whole_archive:
-                whole_archive.extractall(place, filter="data")
+            unpack(archive, place)
 
 
 def _crate(beside: Path) -> Path:

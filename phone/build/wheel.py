@@ -7,25 +7,19 @@ from __future__ import annotations
 
 import shutil
 import sys
-import tarfile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.cli.phone.page_files import published
 from cluster.errors import ClusterError
-from phone.build.inputs import ROOT, BuildError, run
+from phone.build.inputs import ROOT, BuildError, run, unpack
 
 
 def wheel(page: Path, into: Path) -> Path:
     """Build the wheel into a folder; ConfigError when the page is not what its release says."""
     with TemporaryDirectory() as folder:
         work = Path(folder)
-        with tarfile.open(_built("sdist", ROOT, work)) as archive:
-            for member in archive:  # not `extractall`: Debian 12's Python has no filter for it
-                if (content := archive.extractfile(member)) is not None:
-                    file = work / "source" / member.name
-                    file.parent.mkdir(parents=True, exist_ok=True)
-                    file.write_bytes(content.read())
+        unpack(_built("sdist", ROOT, work), work / "source")
         [source] = (work / "source").iterdir()
         published(page, source / "cluster" / "shipped" / "phone")
         into.mkdir(parents=True, exist_ok=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import tarfile
 import zipfile
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import pytest
 
 from cluster.cli.phone.page_files import page_folder, published
 from cluster.errors import ConfigError
-from phone.build.inputs import ROOT
+from phone.build.inputs import ROOT, BuildError, unpack
 from phone.build.page import OURS, _listed
 from phone.build.wheel import _built, wheel
 
@@ -28,6 +29,21 @@ def test_the_stand_in_has_all_that_is_asked_of_wally() -> None:
 def test_the_library_exports_all_that_is_asked_of_it() -> None:
     exports = (ROOT / "phone/native/exports.txt").read_text(encoding="ascii").split()
     assert set() < used(r"\blib\.(secp256k1_\w+)") <= set(exports)
+
+
+@pytest.mark.parametrize("outside", ["../beside", "{tmp}/beside"])
+def test_an_archive_is_unpacked_into_its_folder_alone(tmp_path: Path, outside: str) -> None:
+    with tarfile.open(tmp_path / "source.tar", "w") as archive:
+        archive.add(__file__, "source/file")
+        link = tarfile.TarInfo("source/link")
+        link.type, link.linkname = tarfile.SYMTYPE, "file"
+        archive.addfile(link)
+        archive.addfile(tarfile.TarInfo(outside.format(tmp=tmp_path)))
+    with pytest.raises(BuildError, match="outside of its folder"):
+        unpack(tmp_path / "source.tar", tmp_path / "place")
+    [file] = (tmp_path / "place" / "source").iterdir()
+    assert file.read_bytes() == Path(__file__).read_bytes()
+    assert not (tmp_path / "beside").exists()
 
 
 def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
