@@ -15,6 +15,7 @@ from typing import Any
 
 from chain.source import Seen
 from cluster.errors import StateError
+from cluster.holdings.states import OnChain
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private
 from cluster.wallets.wallet import Wallet
@@ -337,15 +338,15 @@ class Book:
         )
         return {txid: bool(mined) for one in points for txid, mined in self.rows(query, one.txid, one.vout)}
 
-    def state(self, txid: bytes) -> str:
-        """`confirmed`, `waiting` for a block, `replaced` by another transaction, or `unknown`."""
+    def state(self, txid: bytes) -> OnChain:
+        """How a transaction stands."""
         row = self._db.execute("SELECT height FROM tx WHERE txid = ?", (txid,)).fetchone()
         if row is None:
-            return "unknown"
+            return OnChain.UNKNOWN
         if row[0] is not None:
-            return "confirmed"
+            return OnChain.CONFIRMED
         dead = self._db.execute("SELECT 1 FROM dead WHERE txid = ?", (txid,)).fetchone()
-        return "waiting" if dead is None else "replaced"
+        return OnChain.WAITING if dead is None else OnChain.REPLACED
 
     def _one(self, query: str, *values: object) -> int:
         return int(self._db.execute(query, values).fetchone()[0])

@@ -10,6 +10,7 @@ from cluster.errors import ConfigError
 from cluster.holdings.book import Book
 from cluster.holdings.places import ChainPlace, NodePlace
 from cluster.holdings.reach import nodes_of
+from cluster.holdings.states import OnChain
 
 
 class Coming:
@@ -37,7 +38,7 @@ class Coming:
                     {"event": "announced", "index": vout, "address_index": place, "sats": sats, "txid": txid}
                     for vout, (script, sats) in enumerate(seen.pays)
                     for (place,) in self._book.rows(query, script)
-                    if self._book.state(seen.txid) != "confirmed"
+                    if self._book.state(seen.txid) is not OnChain.CONFIRMED
                 ]
             self.trouble = ""
         except ChainFault as fault:

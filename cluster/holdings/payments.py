@@ -10,6 +10,7 @@ from sqlite3 import Connection
 
 from cluster.errors import StateError
 from cluster.holdings.book import Book
+from cluster.holdings.states import OnChain
 from cluster.letters.offline import TRIP_MS
 from taproot import Invoice, OutPoint, Payment
 
@@ -153,10 +154,10 @@ class Payments:
     def _is_alive(self, one: Begun) -> bool:
         """Whether it stands on the chain, or may still be asked for: nothing else has taken its coins."""
         stands = self._book.state(one.txid)
-        if stands == "confirmed":  # until its command has said so
+        if stands is OnChain.CONFIRMED:  # until its command has said so
             return self.has_command(one)
-        if stands != "unknown":
-            return stands != "replaced"
+        if stands is not OnChain.UNKNOWN:
+            return stands is not OnChain.REPLACED
         taken = self._book.spenders(self._coins(one))
         return one.state is State.ASKED and taken in ({}, {one.replaces: False})
 
@@ -229,7 +230,11 @@ class Payments:
         found = self._those(query + " ORDER BY number", State.SIGNED.value, *_being_asked())
         cancels = self._book.rows("SELECT replaces FROM payment WHERE intention LIKE 'cancel %'")
         wanted = (one for one in found if (one.txid,) not in cancels)
-        return [one for one in wanted if self._is_alive(one) and self._book.state(one.txid) != "confirmed"]
+        return [
+            one
+            for one in wanted
+            if self._is_alive(one) and self._book.state(one.txid) is not OnChain.CONFIRMED
+        ]
 
     def of(self, txid: bytes) -> Begun | None:
         """The payment that this transaction makes, if it was begun here."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from chain.source import Seen, Source
 from cluster.errors import UsageError
 from cluster.holdings.book import Book
+from cluster.holdings.states import SwapState
 from taproot import Invoice, OutPoint, Swap
 from taproot.invoices import NotProven
 from taproot.swap_fields import MOST_RECEIPTS
@@ -172,11 +173,13 @@ class Swaps:
         spent = self.spent(one)
         return {point: sats for point, sats in self.coins(one).items() if point not in spent}
 
-    def state(self, one: Offered) -> str:
-        """`offered`, `locked`, `paid` or `refunded`."""
+    def state(self, one: Offered) -> SwapState:
+        """How far it is."""
         if one.preimage:
-            return "paid"
-        return "locked" if self.locked(one) else "refunded" if self.coins(one) else "offered"
+            return SwapState.PAID
+        if self.locked(one):
+            return SwapState.LOCKED
+        return SwapState.REFUNDED if self.coins(one) else SwapState.OFFERED
 
     def read_to(self, one: Offered) -> int:
         """Up to which block it was followed."""

@@ -29,7 +29,7 @@ from cluster.machine.turn import Turn
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedKept, SignedKept
 from cluster.requests.approvals import VERDICT_LIFE_MS
-from cluster.requests.shelf import Trace, used_up
+from cluster.requests.shelf import MAY_BE_SIGNED, Trace, used_up
 from cluster.requests.subject import Subject, understand
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts
@@ -42,7 +42,7 @@ class State(StrEnum):
     OPEN = "open"
     REFUSED = "refused"
     CLOSED = "closed"
-    MAY_BE_SIGNED = "may-be-signed"
+    MAY_BE_SIGNED = MAY_BE_SIGNED
     FINAL = "final"
 
 

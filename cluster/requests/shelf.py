@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from cluster.letters.kinds import SignedLetter
+from cluster.letters.states import Told
 from cluster.records.chain import Body
 from cluster.records.journal import read
 from cluster.records.past import Chain, request_mark
@@ -24,7 +25,10 @@ from cluster.wallets.charter import Charter
 FAILED_WINDOW_MS = 3_600_000
 """How long failed requests count, and are kept whole: one hour."""
 
-HALFWAY = frozenset({"may-be-signed", "cosigning"})
+MAY_BE_SIGNED = "may-be-signed"
+"""The state of a request at a node that has given its part."""
+
+HALFWAY = frozenset({MAY_BE_SIGNED, Told.COSIGNING})
 """The states of what some have signed and others have not: it never expires, so it is kept whole until it ends."""
 
 HALFWAY_WINDOW_MS = 30 * 86_400_000
@@ -80,7 +84,7 @@ class Trace:
     client: bytes
     made_at_ms: int
     expires_at_ms: int
-    state: str = "open"
+    state: str = Told.OPEN
     codes: tuple[str, ...] = ()
 
 
@@ -179,7 +183,7 @@ class Shelf(Generic[W, T]):
         """End what failed long enough ago; what is open again stays."""
         for request_id in self.due(wall_ms):
             item = self.whole.get(request_id)
-            if item is not None and item.state not in {"open", *HALFWAY}:
+            if item is not None and item.state not in {Told.OPEN, *HALFWAY}:
                 self.end(item)
 
     def crowded(self, client: bytes, wall_ms: int) -> bool:
@@ -191,7 +195,7 @@ class Shelf(Generic[W, T]):
         halfway = [
             len(item.request.letter) for item in mine if item.state in HALFWAY and item.made_at_ms > since_ms
         ]
-        waiting = [len(item.request.letter) for item in mine if item.state == "open"]
+        waiting = [len(item.request.letter) for item in mine if item.state == Told.OPEN]
         return (
             len(waiting) >= self.quota.open
             or sum(waiting) >= self.quota.open_bytes

@@ -8,6 +8,7 @@ from cluster.cli.lightning import invoice as shown
 from cluster.cli.money.purse import Purse
 from cluster.errors import Refused, UsageError
 from cluster.holdings.provider import LEAST_BLOCKS, ask_provider
+from cluster.holdings.states import SwapState
 from cluster.holdings.swaps import Offered
 from policy.profile.wording import sats
 from taproot import Invoice, script_to_address
@@ -26,7 +27,7 @@ def every_swap(found: Purse) -> list[Offered]:
     """All of a wallet, the oldest first; the chain is asked about those that have not ended."""
 
     def is_open(one: Offered) -> bool:
-        is_offered = found.swaps.state(one) == "offered"
+        is_offered = found.swaps.state(one) is SwapState.OFFERED
         return bool(found.swaps.locked(one)) or (
             is_offered and found.swaps.read_to(one) <= one.swap.timeout + _LATE
         )
@@ -38,7 +39,7 @@ def check_payable(found: Purse, invoice: Invoice) -> None:
     """Refused or UsageError, unless coins may be locked for it: a second lockup would be the provider's to take."""
     for one in found.swaps.of(invoice):
         state = found.swaps.state(found.followed(one))
-        if state != "offered":
+        if state is not SwapState.OFFERED:
             raise Refused(
                 f"this invoice is {state} already (`assent swap show {one.id}`): to pay anew takes a new one"
             )
@@ -99,14 +100,15 @@ def facts_of(found: Purse, one: Offered) -> dict[str, object]:
 def lines_of(found: Purse, one: Offered) -> list[str]:
     """A swap, for people."""
     facts, locked = facts_of(found, one), sum(found.swaps.locked(one).values())
+    state = found.swaps.state(one)
     lines = [
-        f"swap     {one.id}, {facts['state']}",
+        f"swap     {one.id}, {state}",
         *shown.lines_of(one.swap.invoice),
         f"fee      {sats(one.sats - one.swap.invoice.amount_sats)} for the provider",
     ]
-    if facts["state"] == "offered" and one.provider:
+    if state is SwapState.OFFERED and one.provider:
         lines += [f"lock     exactly {sats(one.sats)} at {facts['address']}", f"         {facts['uri']}"]
-    if locked or facts["state"] == "offered":
+    if locked or state is SwapState.OFFERED:
         lines.append(
             f"back     {sats(locked or one.sats)} from block {one.swap.timeout:_} on: assent swap refund {one.id}"
         )

@@ -16,6 +16,7 @@ from cluster.cli.money.terms import terms_of
 from cluster.cli.money.trial import show
 from cluster.errors import PeerError, Refused, Waiting
 from cluster.holdings.payments import Begun, meant_by
+from cluster.holdings.states import SwapState
 from cluster.holdings.swaps import Offered
 from policy.profile.spend_words import describe
 from taproot import Invoice, Payment
@@ -61,7 +62,7 @@ class InvoicePayment:
         known = found.swaps.of(self.invoice)
         if any(one.preimage for one in known):
             check_payable(found, self.invoice)
-        under_way = [one for one in known if found.swaps.state(found.followed(one)) != "offered"]
+        under_way = [one for one in known if found.swaps.state(found.followed(one)) is not SwapState.OFFERED]
         one = under_way[0] if under_way else self._locked(wait_s)
         self._check_same(one)
         self.client.party.leave()
@@ -99,7 +100,7 @@ class InvoicePayment:
 
     def _take_back(self, one: Offered, wait_s: float) -> None:
         found = self.found
-        if found.swaps.state(one) == "refunded":
+        if found.swaps.state(one) is SwapState.REFUNDED:
             raise PeerError(
                 "the provider did not claim the coins, and they are back; to pay anew takes a new invoice"
             )

@@ -8,6 +8,7 @@ from chain.source import ChainFault, NotTaken, Seen
 from cluster.cli.money.purse import Purse
 from cluster.errors import ChainError, one_line
 from cluster.holdings.payments import ASKED_FOR_S, Begun, State
+from cluster.holdings.states import OnChain
 
 __all__ = ["send", "send_signed"]
 
@@ -16,7 +17,7 @@ def send_signed(found: Purse) -> None:
     """Send what an interrupted command left signed within the day; an older one may have been paid otherwise."""
     for begun in found.payments.unfinished():
         is_recent = begun.made_s > time.time() - ASKED_FOR_S
-        if is_recent and found.source is not None and found.book.state(begun.txid) == "waiting":
+        if is_recent and found.source is not None and found.book.state(begun.txid) is OnChain.WAITING:
             try:
                 send(found, begun)
             except ChainError as error:
@@ -35,7 +36,7 @@ def send(found: Purse, begun: Begun) -> None:
         source.send(raw)
     except (ChainFault, ChainError) as fault:
         found.follow()
-        if found.book.state(begun.txid) == "waiting":
+        if found.book.state(begun.txid) is OnChain.WAITING:
             if is_first:
                 raise _unsent(found, begun, fault) from None
             talk(f"  sent before, and not again: {one_line(str(fault))}")

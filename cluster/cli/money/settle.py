@@ -15,6 +15,7 @@ from cluster.cli.verdicts import Verdicts
 from cluster.devices.asked import same_request
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.holdings.payments import ASKED_FOR_S, TRIP_S, Begun, State, leaf_of
+from cluster.holdings.states import OnChain
 from cluster.letters.kinds import NO_ID, Request
 from cluster.process.device_line import now
 from cluster.requests.subject import BadRequest, Subject, read_once
@@ -82,29 +83,29 @@ def settle(client: ClientCall, found: Purse, begun: Begun, *, wait_s: float = 0)
         f"{begun.txid[::-1].hex()} {_WORDS[stands]}",
     )
     # Only now: who was not told gives the same command again, and must not pay again.
-    if stands == "confirmed":
+    if stands is OnChain.CONFIRMED:
         found.payments.move(begun.number, State.CONFIRMED)
 
 
 def carry(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wait_s: float) -> Verdicts:
     """Have a payment signed and sent, as far as it is not; raises as `settle`."""
     verdicts = Verdicts(client.party.need_roster())
-    if found.book.state(begun.txid) == "unknown":
+    if found.book.state(begun.txid) is OnChain.UNKNOWN:
         asked_at = time.monotonic()
         verdicts = _signed(client, found, begun, subject, wait_s)
         if time.monotonic() - asked_at > _IDLE_S:
             found.hang_up()
             found.follow()
-    if found.book.state(begun.txid) == "waiting":
+    if found.book.state(begun.txid) is OnChain.WAITING:
         send(found, begun)
     return verdicts
 
 
 _WORDS = {
-    "confirmed": "is in a block",
-    "waiting": "waits for a block; `assent history` shows it, and `assent bump` makes it faster",
-    "replaced": "was replaced by another transaction of the same coins, which `assent history` shows",
-    "unknown": "is not known on the chain",
+    OnChain.CONFIRMED: "is in a block",
+    OnChain.WAITING: "waits for a block; `assent history` shows it, and `assent bump` makes it faster",
+    OnChain.REPLACED: "was replaced by another transaction of the same coins, which `assent history` shows",
+    OnChain.UNKNOWN: "is not known on the chain",
 }
 
 
@@ -133,14 +134,14 @@ def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wa
     return verdicts
 
 
-def _followed(found: Purse, begun: Begun, end: float) -> tuple[Begun, str]:
+def _followed(found: Purse, begun: Begun, end: float) -> tuple[Begun, OnChain]:
     """The transaction that stands for this payment, and how, at the latest at this time."""
     while True:
         stands = found.book.state(begun.txid)
-        other = found.payments.open(begun.intention) if stands == "replaced" else None
+        other = found.payments.open(begun.intention) if stands is OnChain.REPLACED else None
         if other is not None and found.book.raw(other.txid):  # bumped, and mined as it was before
             begun, stands = other, found.book.state(other.txid)
-        if stands != "waiting" or time.monotonic() >= end:
+        if stands is not OnChain.WAITING or time.monotonic() >= end:
             return begun, stands
         time.sleep(min(_LOOK_EVERY_S, max(0.0, end - time.monotonic())))
         found.follow()

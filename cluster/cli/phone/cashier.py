@@ -22,6 +22,7 @@ from cluster.cli.money.terms import check_dust, rate_of, terms_of
 from cluster.cli.values import script_of
 from cluster.errors import ClusterError, Refused, StateError, one_line
 from cluster.holdings.payments import ASKED_FOR_S, Begun, State, meant_by, paying
+from cluster.holdings.states import OnChain, SwapState
 from cluster.keys.seed import Keys
 from cluster.process.party import opened
 from cluster.requests.errands import (
@@ -132,13 +133,13 @@ def _drawn(client: ClientCall, found: Purse, wish: Draw) -> _Drafted:
     meant = meant_by(invoice) if invoice else paying(paid)
     remember(client, found)
     earlier = found.payments.open(meant)
-    stands = "" if earlier is None else found.book.state(earlier.txid)
+    stands = None if earlier is None else found.book.state(earlier.txid)
     payment: Draft | Begun
-    if stands == "waiting":
+    if stands is OnChain.WAITING:
         raise Refused(
             "the same payment is on its way already; it can be made once more when it is in a block"
         )
-    if stands == "unknown" and earlier not in [one.begun for one in found.payments.typed()]:
+    if stands is OnChain.UNKNOWN and earlier not in [one.begun for one in found.payments.typed()]:
         raise Refused("the same payment was begun here already: `assent pay` goes on with it")
     # An older try has let its coins go. It is drafted anew, and the new draft shares a coin with it.
     if earlier is not None and earlier in found.payments.unfinished():
@@ -177,12 +178,12 @@ def _holdings(found: Purse) -> Holdings:
             one.begun.txid[::-1].hex(), -one.sats, one.at_s, one.begun.state.value, _short(one.begun.why)
         )
         for one in found.payments.typed()
-        if found.book.state(one.begun.txid) == "unknown" and one.at_s > time.time() - ASKED_FOR_S
+        if found.book.state(one.begun.txid) is OnChain.UNKNOWN and one.at_s > time.time() - ASKED_FOR_S
     ]
     for one in reversed(found.book.history()[-NEWEST:]):
         txid = one.txid[::-1].hex()
-        state = "confirmed" if one.height else State.SIGNED.value if one.txid in unsent else "waiting"
-        moved.append(Movement(txid, one.change_sats, one.at_s, state, _short(names.get(txid, ""))))
+        state = OnChain.CONFIRMED if one.height else State.SIGNED if one.txid in unsent else OnChain.WAITING
+        moved.append(Movement(txid, one.change_sats, one.at_s, state.value, _short(names.get(txid, ""))))
     return Holdings(
         *found.book.totals(),
         height=max(0, found.book.height),
@@ -198,8 +199,8 @@ def _invoices(found: Purse) -> dict[str, str]:
     said: dict[str, str] = {}
     for one in every_swap(found):
         words = {
-            "paid": "The invoice is paid.",
-            "refunded": "The provider did not claim; the coins came back.",
+            SwapState.PAID: "The invoice is paid.",
+            SwapState.REFUNDED: "The provider did not claim; the coins came back.",
         }.get(
             found.swaps.state(one),
             f"No receipt yet. From block {one.swap.timeout} on, `assent swap refund {one.id}` on the first device "

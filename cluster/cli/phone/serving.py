@@ -23,6 +23,7 @@ from cluster.cli.phone.cashier import MOST_OPEN, Cashier, at_work
 from cluster.errors import ClusterError, UsageError
 from cluster.holdings.book import Book
 from cluster.holdings.payments import ASKED_FOR_S, Payments, State
+from cluster.holdings.states import OnChain
 from cluster.keys.seed import Seed
 from cluster.process.config import read_config
 from cluster.process.control_socket import ControlServer, Reply, Request
@@ -118,7 +119,9 @@ class _Carriers:
                 payments = Payments(book)
                 unfinished = payments.unfinished()
                 for one in payments.typed():
-                    if book.state(one.begun.txid) == "confirmed" and not payments.has_command(one.begun):
+                    if book.state(one.begun.txid) is OnChain.CONFIRMED and not payments.has_command(
+                        one.begun
+                    ):
                         payments.move(one.begun.number, State.CONFIRMED)
                     elif one.begun in unfinished and one.at_s > time.time() - ASKED_FOR_S:
                         found.append((wallet.wallet_id, one.begun.number))
