@@ -7,6 +7,7 @@ secrets are only in memory: a restart before message 2 goes back to `agreed` and
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.letters.codec import BadLetter, Letter, decode, stored_letter
@@ -83,7 +84,8 @@ class Plans:
         self._me = me
         self._vault = vault
         self.all: dict[bytes, Plan] = {}
-        self.wallets: dict[bytes, Wallet] = {}
+        self._wallets: dict[bytes, Wallet] = {}
+        self.wallets: Mapping[bytes, Wallet] = self._wallets
         self.just_made: Wallet | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -112,14 +114,14 @@ class Plans:
                 plan.stage, plan.ack = Stage.COPIED, ack
                 me = plan.charter.participant(self._me)
                 assert me is not None  # checked when the charter was considered
-                self.wallets[wallet_id] = self.wallets[wallet_id].with_acks(me)
+                self._wallets[wallet_id] = self.wallets[wallet_id].with_acks(me)
             case WalletComplete(acks=acks):
                 plan = self.of_wallet(wallet_id)
                 plan.stage, plan.acks = Stage.COMPLETE, acks
-                self.wallets[wallet_id] = self.wallets[wallet_id].with_acks()
+                self._wallets[wallet_id] = self.wallets[wallet_id].with_acks()
             case SignedKept() | FinalKept() | UsedKept():
                 used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
-                self.wallets[wallet_id] = used
+                self._wallets[wallet_id] = used
             case _:
                 pass
 
@@ -129,7 +131,7 @@ class Plans:
         if wallet is None or wallet.wallet_id != wallet_id:
             recovery_data = self._vault.unseal(wallet_id, sealed)
             wallet = self._vault.recover(charter, recovery_data, known_keys(self.wallets))
-        self.wallets[wallet_id] = wallet
+        self._wallets[wallet_id] = wallet
         plan = self.all.setdefault(digest(exact), Plan(charter, exact, Stage.MADE, 0))
         plan.stage, plan.sealed = Stage.MADE, sealed
         return plan

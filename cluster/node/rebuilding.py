@@ -6,6 +6,8 @@ what it lacks. Nothing here is believed by anybody for this node's sake: every l
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from cluster.letters.codec import Letter
 from cluster.letters.held import (
     MAX_HELD_PARTS,
@@ -44,7 +46,7 @@ class HoldingDesk:
     """One node's side of giving a coordinator its memory back."""
 
     def __init__(
-        self, roster: Roster, plans: dict[bytes, Plan], wallets: dict[bytes, Wallet], tickets: Tickets
+        self, roster: Roster, plans: Mapping[bytes, Plan], wallets: Mapping[bytes, Wallet], tickets: Tickets
     ) -> None:
         self._coordinators = tuple(entry.identity for entry in roster.coordinators)
         self._plans = plans
@@ -72,7 +74,7 @@ class HoldingDesk:
                 holders.discard(coordinator)
         if isinstance(letter.body, Propose):
             self._proposed(coordinator, header.request_id, letter.body.request, turn)
-        if header.kind is Kind.HELLO and self._told.get(coordinator) != self._wallets.keys():
+        if header.kind is Kind.HELLO and self._told.get(coordinator) != set(self._wallets):
             # What it still has it proposed before it said Hello, so the rest is what it lacks.
             self._tell_list(coordinator, turn)
 

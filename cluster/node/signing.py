@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from cluster.judge.judgement import Judge
 from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.kinds import (
@@ -47,7 +49,7 @@ class SigningDesk:
         me: bytes,
         vault: Vault,
         judge: Judge,
-        wallets: dict[bytes, Wallet],
+        wallets: Mapping[bytes, Wallet],
         heads: HeadDesk,
         beats: BeatDesk,
         chain: Chain,

@@ -6,6 +6,8 @@ stands.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from cluster.judge.judgement import Judge, Judgement
 from cluster.letters.codec import Letter, open_inner
 from cluster.letters.kinds import (
@@ -57,7 +59,7 @@ class Verdicts:
         me: bytes,
         vault: Vault,
         judge: Judge,
-        wallets: dict[bytes, Wallet],
+        wallets: Mapping[bytes, Wallet],
         tickets: Tickets,
         heads: HeadDesk,
     ) -> None:
