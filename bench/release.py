@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -19,23 +20,28 @@ ROOT = Path(__file__).resolve().parents[1]
 TURNS = 15
 
 ROWS = (
-    ("1 input: CPU of all processes, ms", (1, 1, 30), "cpu_ms"),
-    ("1 input: p50, ms", (1, 1, 30), "p50_ms"),
-    ("16 in flight: signed/s", (1, 16, 64), "rate"),
-    ("100 inputs: p50, ms", (100, 1, 3), "p50_ms"),
-    ("100 inputs: CPU of all processes, ms", (100, 1, 3), "cpu_ms"),
+    ("1 input: CPU of all processes, ms", "sign 1 1 30", "cpu_ms"),
+    ("1 input: p50, ms", "sign 1 1 30", "p50_ms"),
+    ("16 in flight: signed/s", "sign 1 16 64", "rate"),
+    ("100 inputs: p50, ms", "sign 100 1 3", "p50_ms"),
+    ("100 inputs: CPU of all processes, ms", "sign 100 1 3", "cpu_ms"),
+    ("assent wallets at a client: CPU, ms", "wallets", "client_ms"),
+    ("assent wallets at a node: CPU, ms", "wallets", "node_ms"),
 )
-"""What is shown; its inputs, requests in flight, and requests a turn; and what `bench/rival.py` calls it."""
+"""What is shown, the turn of `bench/rival.py` that measures it, and what it is called there."""
 
 
 def checked_out(commit: str) -> Path:
-    """That commit's tree, with its environment."""
+    """That commit's tree, with an environment on this very interpreter: builds of one Python differ much in speed."""
+    python = Path(sys.executable).resolve()
     whole = subprocess.check_output(["git", "rev-parse", commit], cwd=ROOT, text=True).strip()
     tree = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "releases" / whole
     if not tree.exists():
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, tree], check=True)
     subprocess.run(["git", "checkout", "--quiet", whole], cwd=tree, check=True)
-    subprocess.run(["make", "--silent", "env"], cwd=tree, check=True)
+    if (tree / ".venv/bin/python").resolve() != python:
+        subprocess.run(["make", "--silent", "distclean"], cwd=tree, check=True)
+    subprocess.run(["make", "--silent", "env", f"PYTHON={python}"], cwd=tree, check=True)
     return tree
 
 
@@ -45,8 +51,8 @@ def begun(tree: Path) -> subprocess.Popen[str]:
     return subprocess.Popen(words, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
-def turn(rival: subprocess.Popen[str], load: tuple[int, int, int]) -> dict[str, float]:
-    print(*load, file=rival.stdin, flush=True)
+def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
+    print(load, file=rival.stdin, flush=True)
     return json.loads(rival.stdout.readline())
 
 
@@ -56,6 +62,7 @@ def tables() -> Iterator[Table]:
     with ExitStack() as stack:
         rivals = [stack.enter_context(begun(tree)) for tree in (checked_out(commit), ROOT)]
         for load in dict.fromkeys(load for _, load, _ in ROWS):
+            print(f"  {load}", file=sys.stderr, flush=True)
             seen[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
     if any(rival.returncode for rival in rivals):
         raise RuntimeError("a cluster did not end well")
