@@ -74,9 +74,11 @@ def _page(window: Calendar, at_ms: int) -> tuple[int, ...]:
 def places(spends: Sequence[Spend]) -> list[Coin]:
     """The one coin under which each spend is booked: that of the newest earlier one it conflicts with, or its least."""
     under: list[Coin] = []
-    for spend in spends:
-        shared = (coin for coin in reversed(under) if coin in spend.coins)
-        under.append(next(shared, min(spend.coins)))
+    newest: dict[Coin, int] = {}
+    for i, spend in enumerate(spends):
+        shared = [newest[coin] for coin in spend.coins if coin in newest]
+        under.append(under[max(shared)] if shared else min(spend.coins))
+        newest[under[i]] = i
     return under
 
 
@@ -154,14 +156,13 @@ def start_of(window: Window, now_ms: int) -> int | None:
 
 def at_most(spends: Sequence[Spend]) -> tuple[int, int]:
     """What surely left, whichever of these confirm: of those that share coins the most expensive one, and how many."""
-    groups: list[tuple[set[Coin], int]] = []
-    for spend in spends:
+    groups: dict[int, tuple[set[Coin], int]] = {}
+    group_of: dict[Coin, int] = {}
+    for i, spend in enumerate(spends):
         coins, most = set(spend.coins), spend.leaving_sats
-        apart = []
-        for group, cost in groups:
-            if group & coins:
-                coins, most = coins | group, max(most, cost)
-            else:
-                apart.append((group, cost))
-        groups = [*apart, (coins, most)]
-    return sum(cost for _, cost in groups), len(groups)
+        for earlier in {group_of[coin] for coin in coins if coin in group_of}:
+            group, cost = groups.pop(earlier)
+            coins, most = coins | group, max(most, cost)
+        groups[i] = coins, most
+        group_of |= dict.fromkeys(coins, i)
+    return sum(cost for _, cost in groups.values()), len(groups)
