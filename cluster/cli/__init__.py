@@ -10,7 +10,7 @@ __all__ = ["main"]
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its code."""
-    gc.set_threshold(50_000)  # most of a command is importing, which makes many objects and no garbage
+    gc.set_threshold(200_000)  # most of a command is importing, which makes many objects and no garbage
     from cluster.cli.commands import run
 
     code = run(sys.argv[1:])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -72,7 +72,12 @@ class Letter(Struct, frozen=True):
 
 _encoder = msgspec.msgpack.Encoder()
 _frames = msgspec.msgpack.Decoder(_Frame)
-_bodies = {kind: msgspec.msgpack.Decoder(rule.body) for kind, rule in KINDS.items()}
+
+
+@cache
+def _bodies(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
+    """Made when first needed: most commands read few kinds, or none."""
+    return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 
 def encode(value: msgspec.Struct) -> bytes:
@@ -185,7 +190,7 @@ def _decode(letter: bytes, signature: bytes) -> Letter:
     if len(letter) > KINDS[header.kind].cap:
         raise BadLetter("letter-oversize", f"a {header.kind.name} of {len(letter)} bytes")
     try:
-        body: Body = _bodies[header.kind].decode(frame.body)
+        body = _bodies(header.kind).decode(frame.body)
     except _MALFORMED:
         raise BadLetter("letter-form", f"not a {header.kind.name}") from None
     if _encoder.encode([header, body]) != letter:

@@ -22,7 +22,7 @@ DISTRIBUTION = "assent"
 PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster")
 
 # A first segment only: `policy/…`, `policy.py`, `policy.cpython-311-….so`; not `boto/policy.py`.
-_TOP_LEVEL = re.compile(rf'^"?({"|".join(PACKAGES)})(?:/|\.)', re.MULTILINE)
+_TOP_LEVEL = re.compile(rf'\n"?({"|".join(PACKAGES)})(?:/|\.)')
 
 
 def ownership_fault() -> str | None:
@@ -54,7 +54,7 @@ def _claims(distribution: Distribution) -> list[str]:
     """Our names among the top-level names of a distribution, from its own list of files."""
     said = (distribution.read_text("top_level.txt") or "").split()
     files = distribution.read_text("RECORD") or distribution.read_text("installed-files.txt") or ""
-    return [package for package in PACKAGES if package in said] + _TOP_LEVEL.findall(files)
+    return [package for package in PACKAGES if package in said] + _TOP_LEVEL.findall(f"\n{files}")
 
 
 def _not_from_home(home: Path) -> str | None:
