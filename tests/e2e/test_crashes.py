@@ -16,9 +16,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from subprocess import TimeoutExpired
 
 import pytest
-from e2e.crash_cluster import CrashCluster, audit, profiles
+from e2e.crash_cluster import DEATH_S, CrashCluster, audit, profiles
 from e2e.crash_launcher import Moment
 
 from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
@@ -145,9 +146,13 @@ def test_keygen_goes_on_after_a_kill(cluster: CrashCluster, name: str, moments: 
     """A key for everybody, or, where a node lost its half-made key, a clear word and a key at the second try."""
     for place, moment in enumerate(moments):
         started = time.monotonic()
+        doomed = cluster.running[name]
         cluster.arm(name, moment)
         done = cluster.keygen(f"w{place}", 3)
+        with suppress(TimeoutExpired):  # the last record may come after the client has gone
+            doomed.wait(DEATH_S)
         assert not cluster.disarm(name), f"{name}: {moment} never came"
+        cluster.revive()
         if done.code:
             assert done.code == 8 and LOST in done.talk, (moment, done)
             assert loses_its_secrets(name, moment), moment

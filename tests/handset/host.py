@@ -35,7 +35,11 @@ class Host(ThreadingHTTPServer):
         text = json.dumps({**listed, name: {"sha256": hashlib.sha256(data).hexdigest()}})
         (self.folder / "files.json").write_text(text)
         before, self.release = self.release, hashlib.sha256(text.encode()).hexdigest()
-        (self.folder / "sw.js").write_text((self.folder / "sw.js").read_text().replace(before, self.release))
+        beside = (
+            self.folder / "sw.new"
+        )  # a browser may look at any time, and would take half a file for a worker
+        beside.write_text((self.folder / "sw.js").read_text().replace(before, self.release))
+        beside.replace(self.folder / "sw.js")
         return self.release
 
     def server_close(self) -> None:

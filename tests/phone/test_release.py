@@ -9,9 +9,12 @@ pytestmark = pytest.mark.slow
 
 OFFERED = """import('./release.mjs').then(({ installed }) => new Promise((done) => {
   installed((newer) => { if (newer) done((window.newer = newer).hash); });
-  navigator.serviceWorker.ready.then((registration) => registration.update());
-  setTimeout(() => done('none'), 90000);
+  navigator.serviceWorker.ready.then((registration) => {
+    setInterval(() => registration.update(), 1000);
+    setTimeout(() => done(`none; one waits: ${!!registration.waiting}`), 90000);
+  });
 }))"""
+"""Looks again and again: a look joins one that Chromium has under way, which may have read the old release."""
 
 
 def test_a_release_with_one_altered_byte_does_not_start(browser, host):
