@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 
 import pytest
+from worlds.repeats import ALL
 from worlds.world import World
 
 SCHEMES = ("frost", "musig2")
@@ -44,14 +44,15 @@ ABOVE_THE_SCHEME = {
 }
 """These are about judging, which knows no scheme: told for both only with `ASSENT_STORIES=all`."""
 
-if os.environ.get("ASSENT_STORIES") == "all":
+if ALL:
     EVERY_SCHEME |= ABOVE_THE_SCHEME
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Run the stories once for each scheme."""
     if metafunc.module.__name__.rpartition(".")[2] in EVERY_SCHEME:
-        frost_only = metafunc.definition.get_closest_marker("frost_only") is not None
+        marks = {mark.name for mark in metafunc.definition.iter_markers()}
+        frost_only = "frost_only" in marks or ("one_scheme" in marks and not ALL)
         metafunc.parametrize("scheme", SCHEMES[:1] if frost_only else SCHEMES, indirect=True, scope="module")
 
 

@@ -84,7 +84,6 @@ def at_rest(kind: Kind, made: Callable[[Kind], Path], root: Path) -> Iterator[Lo
             yield cluster
     else:
         cluster = unpacked(kind.archive, root)
-        cluster.popen = Warm
         write_sheets(cluster)
         with alone_at(cluster.facts["endpoint"]), cluster:
             yield cluster

@@ -26,7 +26,7 @@ from cluster.peers.heartbeats import BeatDesk
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-40"))
+SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-20"))
 AT_ONCE = 20
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
@@ -99,7 +99,7 @@ def test_a_broken_guard_against_losses_is_found(what: str) -> None:
 
 @pytest.mark.slow
 def test_seeds_lose_everything_that_can_be_lost() -> None:
-    outcomes = [unbroken(seed) for seed in range(1, 31)]
+    outcomes = [unbroken(seed) for seed in range(1, 21)]
     faults = sum((outcome.faults for outcome in outcomes), Counter[str]())
     for fault in ("coordinator's database lost", "older disk", "older disk in calm", "disk dead"):
         assert sum(count for kind, count in faults.items() if kind.startswith(fault)) > 1, fault

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from e2e.warm import Warm
 from stored.port_lock import alone_at
 from worlds.bitcoin_rules import core_accepts, prevouts
 
@@ -78,6 +79,7 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
     book = WalletBook.of(of_client)
     cluster = StoredCluster(
         file.parent,
+        popen=Warm,
         profiles=dict.fromkeys(facts["status"], ""),
         people=dict.fromkeys(people, ()),
         facts=facts,

@@ -13,7 +13,7 @@ from worlds.world import TestIdentity
 from cluster.letters import codec
 from cluster.process import ownership
 from cluster.settings.files import profile_of_texts
-from curve import schnorr_verify
+from curve import bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
@@ -36,6 +36,7 @@ def addresses(patch: pytest.MonkeyPatch) -> None:
             del known[next(iter(known))]
 
     patch.setattr(_Derived, "__init__", beginning)
+    patch.setattr("taproot.keys.bip32_tweak", lru_cache(4_096)(bip32_tweak))
     patch.setattr(descriptors, "branch_scripts", lru_cache(256)(descriptors.branch_scripts))
 
 

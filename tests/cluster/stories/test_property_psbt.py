@@ -198,6 +198,9 @@ def _peak_bytes() -> int:
 
 
 @pytest.mark.parametrize(("version", "inputs"), SHAPES, ids=[f"v{v} {n} in" for v, n in SHAPES])
+@pytest.mark.one_scheme(
+    "bytes are read before any scheme is asked; a tree's fields meet the thoughtful edits"
+)
 def test_a_random_mutation_is_refused_or_keeps_the_policy(version: int, inputs: int) -> None:
     siege = Siege()
     psbt = siege.good(version, inputs)

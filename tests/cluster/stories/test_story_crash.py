@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
+from worlds.repeats import ALL
 from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import Crash, World
@@ -71,7 +72,7 @@ def steps_of_keygen(name: str) -> int:
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.parametrize("name", ["coord", "node0", "node2"])
+@pytest.mark.parametrize("name", ["coord", "node0", "node2"] if ALL else ["coord", "node2"])
 def test_keygen_survives_a_crash_at_every_step(name: str, moment: str) -> None:
     for at in range(1, steps_of_keygen(name) + 1):
         world = World(seed=at)

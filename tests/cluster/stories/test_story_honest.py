@@ -70,7 +70,7 @@ def test_every_subset_of_at_least_t_signs_and_no_smaller_one(t: int, n: int) -> 
                 world.restart("coord")
 
 
-@pytest.mark.parametrize("first", [0, 1, 2, 3] if ALL else [0, 3])
+@pytest.mark.parametrize("first", [0, 1, 2, 3] if ALL else [3])
 def test_a_wide_wallet(first: int, scheme: str) -> None:
     """Seven of ten; five of eight in a tree, which has at most 64 quorums."""
     t, n = (7, 10) if scheme == "frost" else (5, 8)

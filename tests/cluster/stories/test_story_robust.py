@@ -115,6 +115,9 @@ def test_two_of_three_with_every_bad_node(prepared: Prepared) -> None:
         check(prepared, 2, 3, deeds)
 
 
+@pytest.mark.one_scheme(
+    "a tree meets every misdeed in two of three, and pairs of those that cost a session below"
+)
 def test_three_of_five_with_every_two_misdeeds(prepared: Prepared) -> None:
     """Every mix once; at which two nodes goes round."""
     pairs = list(combinations(range(5), 2))
@@ -126,6 +129,7 @@ def test_three_of_five_with_every_two_misdeeds(prepared: Prepared) -> None:
 CORE: tuple[Misdeed, ...] = (lies, silent, slow, gone, lies_too_late)
 
 
+@pytest.mark.one_scheme("a tree meets these misdeeds in pairs below")
 def test_two_of_five_with_three_bad_nodes(prepared: Prepared) -> None:
     """Every mix of the five that cost a session, at ever other nodes."""
     triples = list(combinations(range(5), 3))

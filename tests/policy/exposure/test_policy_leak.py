@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from profiles.house import PROFILE, profile
+from worlds.repeats import ALL
 from worlds.values import replace
 
 from cluster.cli.policy.lint import read_profiles
@@ -287,8 +288,9 @@ def _amounts(sats: int, payments: int) -> list[int]:
     return [each + (number < rest) for number in range(payments)]
 
 
-@pytest.mark.parametrize(("names", "folder", "t"), SHIPPED)
+@pytest.mark.parametrize(("names", "folder", "t"), SHIPPED if ALL else SHIPPED[:1])
 def test_a_thief_reaches_the_worst_case_of_a_day(names: Sequence[str], folder: str, t: int) -> None:
+    """The company's takes long; a search checks its worst case above."""
     profiles = loaded(names, folder)
     found = survey(profiles, threshold=t, now_ms=NOW_MS)
     for loss in found.losses:
