@@ -204,7 +204,7 @@ class Core(Server):
     # Sending.
 
     def send(self, raw: bytes) -> None:
-        """Have it pass a transaction on; one that it has already is no error."""
+        """Have it pass a transaction on; one that it has already is not an error."""
         from bitcoin_core_rpc import RpcError
 
         with self._said_plainly():

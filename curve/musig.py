@@ -215,7 +215,7 @@ class MusigSession:
         return bytes(ffi.buffer(out))
 
     def verify(self, psig: bytes, pubnonce: PubNonce, pubkey: Point) -> bool:
-        """*PartialSigVerify*: whether this is the signer's part (False too for what is no number below N)."""
+        """*PartialSigVerify*: whether this is the signer's part (False too for what is not a number below N)."""
         parsed = _psig(psig)
         return parsed is not None and succeeded(
             lib.secp256k1_musig_partial_sig_verify(
@@ -224,7 +224,7 @@ class MusigSession:
         )
 
     def aggregate(self, psigs: Sequence[bytes]) -> bytes:
-        """*PartialSigAgg*: 64 bytes, not verified. Raises ValueError for a part that is no number below N."""
+        """*PartialSigAgg*: 64 bytes, not verified. Raises ValueError for a part that is not a number below N."""
         parsed = [_psig(psig) for psig in psigs]
         if not parsed or None in parsed:
             raise ValueError("a partial signature is a number below the group order")

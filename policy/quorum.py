@@ -63,7 +63,7 @@ class Conditions(Struct, frozen=True):
             if role not in roles:
                 yield "policy-quorum-roles", f"nobody with role {role}"
         for never in self.never_only:
-            if roles <= never | {""}:  # a node whose role is not known is no way around it
+            if roles <= never | {""}:  # a node whose role is not known is not a way around it
                 yield "policy-quorum-never", f"never only {' and '.join(sorted(never))}"
         for role, digests in self.policies:
             if any(seat.role == role and seat.policy_digest not in digests for seat in quorum):

@@ -1,4 +1,4 @@
-"""PSBT fields for those who sign with us and are no nodes: BIP 371's script paths, BIP 373's MuSig2 rounds.
+"""PSBT fields for those who sign with us and are not nodes: BIP 371's script paths, BIP 373's MuSig2 rounds.
 
 Nonces and partial signatures are filed, as Bitcoin Core does, under the key that is signed with: the aggregate after
 derivation and TapTweak, or as it stands in the leaf; the list of participants is filed under the aggregate

@@ -77,7 +77,7 @@ def _ends(run: Run, chain: Chain, result: Result) -> None:
                 owed.pop(request_id, None)
             case _:
                 pass
-    # What it said in a later life, after its disk was lost, is no reason to expect more of this one.
+    # What it said in a later life, after its disk was lost, is not a reason to expect more of this one.
     lives = ((chain.identity, boot_id) for boot_id in chain.boots)
     now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
     for request_id, (height, until_ms) in owed.items():
@@ -126,7 +126,7 @@ class _Written:
 
 
 def _tells_of_wallets(status: Status) -> bool:
-    """Whether it passes on what nodes hold: that answers a client's question, whose id is no request's."""
+    """Whether it passes on what nodes hold: that answers a client's question, whose id is not a request's."""
     return status.state == Told.RUNNING and any(node.heard is not None for node in status.nodes)
 
 
@@ -153,7 +153,7 @@ def _acknowledged(run: Run, result: Result) -> None:
 
 
 def _may_be_true(run: Run, letter: Letter) -> bool:
-    """Whether what is told in a life without records is no lie in itself: a transaction verifies, or nobody can say."""
+    """Whether what is told in a life without records may be true: a transaction verifies, or nobody can say."""
     body, subject = letter.body, run.subject(letter.header.request_id)
     if not isinstance(body, Final) or isinstance(subject, str):
         return True

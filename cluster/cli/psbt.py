@@ -1,4 +1,4 @@
-"""`assent psbt`: what a PSBT says, and the two trips of one that a participant who is no node signs."""
+"""`assent psbt`: what a PSBT says, and the two trips of one that a participant who is not a node signs."""
 
 from __future__ import annotations
 

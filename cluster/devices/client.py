@@ -154,7 +154,7 @@ class Client(Device):
         return subject, self._said(turn)
 
     def cosign(self, request_id: bytes, said: Cosigned, now: Now, entropy: bytes) -> Step:
-        """Hand in what participants that are no nodes added to a partly signed request."""
+        """Hand in what participants that are not nodes added to a partly signed request."""
         turn = self._turn(now, entropy)
         wallet_id = self.signing[request_id].subject.wallet.wallet_id
         for coordinator in self._turning.all:
@@ -242,7 +242,7 @@ class Client(Device):
                 pass
 
     def _stalls(self) -> bool:
-        """Something is open; that an owner is being asked is no excuse, as the answer may be kept back."""
+        """Something is open; that an owner is being asked is not an excuse, as the answer may be kept back."""
         drilled = (not drill.over and not drill.rejected for drill in self.drills.values())
         return any(view.open for view in self.signing.values()) or any(drilled)
 

@@ -208,7 +208,7 @@ class DoorServer:
 
     async def _serve(self) -> None:
         quiet = logging.getLogger("cluster.door")
-        quiet.disabled = True  # what strangers send is no news, and may hold anything
+        quiet.disabled = True  # what strangers send is not news, and may hold anything
         async with serve(
             self._meet,
             sock=self.porch,

@@ -23,7 +23,7 @@ MAX_FILE_BYTES = 8 * 1024 * 1024
 
 
 class EvidenceError(ValueError):
-    """A file that is no evidence: what is wrong with it, in words."""
+    """A file that is not evidence: what is wrong with it, in words."""
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True):

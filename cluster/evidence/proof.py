@@ -242,7 +242,7 @@ def _psig_twice(case: _Case) -> Finding:
 
 
 def _nonces_invalid(case: _Case) -> Finding:
-    """A node's public nonces are no points of the curve."""
+    """A node's public nonces are not points of the curve."""
     letter = case.one(Kind.NONCES)
     case.member(letter)
     assert isinstance(letter.body, Nonces)

@@ -61,7 +61,7 @@ def _xoshiro(seed: bytes) -> Iterator[float]:
     """Xoshiro256**, as fractions of one."""
     s0, s1, s2, s3 = struct.unpack(">4Q", hashlib.sha256(seed).digest())
     while True:
-        # Rounding could reach 1, which is no place in a list.
+        # Rounding could reach 1, which is not a place in a list.
         yield min(_rotated(s1 * 5 % _WORD, 7) * 9 % _WORD / _WORD, 1 - 2**-53)
         s0, s1, s2, s3 = s0 ^ s1 ^ s3, s0 ^ s1 ^ s2, s0 ^ s2 ^ (s1 << 17) % _WORD, _rotated(s1 ^ s3, 45)
 

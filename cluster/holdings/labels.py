@@ -78,7 +78,7 @@ class Labels:
                 spendable = found.get("spendable")
                 good = kind in KINDS and isinstance(ref, str) and isinstance(label, str)
                 good = good and spendable in {None, True, False} and not (kind == "addr" and named.get(ref))
-                f"{ref}{label}".encode()  # JSON can hold what is no text
+                f"{ref}{label}".encode()  # JSON can hold what is not text
             except (ValueError, KeyError, TypeError, RecursionError):
                 good = False
             if good:

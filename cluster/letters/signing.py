@@ -115,7 +115,7 @@ class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's proposal of one session: these signers, with these nonces.
 
-    `outsiders` are the participants of the quorum that are no nodes; their nonces stand in the request's PSBT.
+    `outsiders` are the participants of the quorum that are not nodes; their nonces stand in the request's PSBT.
     """
 
     entries: Annotated[tuple[OrderEntry, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -174,13 +174,13 @@ class SignerPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class PartlySigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """All nodes of the quorum signed, and the participants that are no nodes are to sign last."""
+    """All nodes of the quorum signed, and the participants that are not nodes are to sign last."""
 
     parts: Annotated[tuple[SignerPart, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class Cosigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What participants that are no nodes added to a partly signed request; or, if the last of them joined all parts
+    """What participants that are not nodes added to a partly signed request; or, if the last of them joined all parts
     itself, the whole signatures of each input.
     """
 

@@ -160,7 +160,7 @@ class Verdicts:
             return
         subject = ticket.subject
         held = self._heads.held(subject.wallet.wallet_id)
-        if held is not None:  # nothing of it is remembered: it is no judgement of the request
+        if held is not None:  # nothing of it is remembered: it is not a judgement of the request
             ticket.judgement = held
             self.drop_nonces(ticket)
             return

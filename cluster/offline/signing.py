@@ -97,7 +97,7 @@ def _chosen(visit: Visit, ticket: Ticket, companies: Sequence[Company], turn: Tu
 
 
 def _within_pool(visit: Visit, ticket: Ticket, chosen: list[Company], owner: Owner) -> list[Company]:
-    """Those for which the pool still has its nonces, once the owner's paper says that it is no older copy."""
+    """Those for which the pool still has its nonces, once the owner's paper says that it is not an older copy."""
     kept = visit.pools.find(ticket.wallet_id, visit.node.heads.lineage)
     if kept is None or kept.digest != visit.brought.bundle.pool:
         raise NonceError(f"this device does not have the pool that the bundle draws from: {_NEW_POOL}")

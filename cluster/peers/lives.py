@@ -121,7 +121,7 @@ class Lives:
         return None
 
     def _disorder(self, key: tuple[bytes, int], life: _Life) -> Doubt | None:
-        """Lives that are no honest sequence; two that spoke in turn weigh more than a chain with two ends."""
+        """Lives that are not an honest sequence; two that spoke in turn weigh more than a chain with two ends."""
         others = [
             (lineage, other)
             for (boot_id, lineage), other in self._lives.items()

@@ -14,7 +14,7 @@ from cluster.errors import ConfigError, StateError
 
 
 def clear_stale(path: Path) -> None:
-    """Remove a socket that nobody listens at; StateError if somebody does, or if it is no socket."""
+    """Remove a socket that nobody listens at; StateError if somebody does, or if it is not a socket."""
     try:
         mode = path.lstat().st_mode
     except FileNotFoundError:

@@ -49,7 +49,7 @@ def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
 
 
 def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tuple[SignerPart, ...]:
-    """What participants that are no nodes added to a partly signed PSBT. Raises PsbtRefused.
+    """What participants that are not nodes added to a partly signed PSBT. Raises PsbtRefused.
 
     Args:
         parts: what everybody had given when the PSBT went out.
@@ -79,7 +79,7 @@ def answer_in(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> Cos
 def script_parts(
     route: Route, wallet: Wallet, spend: Spend, tasks: Sequence[SigningTask], psbt: bytes
 ) -> tuple[SignerPart, ...]:
-    """The valid signatures for a leaf of plain keys that participants who are no nodes put into a PSBT."""
+    """The valid signatures for a leaf of plain keys that participants who are not nodes put into a PSBT."""
     keys = participant_keys(wallet.charter)
     by_input = read_script_signatures(psbt, spend, tasks)
     found = []

@@ -1,4 +1,4 @@
-"""What participants who are no nodes bring to a request, read from its PSBT: nonces beforehand, or signatures.
+"""What participants who are not nodes bring to a request, read from its PSBT: nonces beforehand, or signatures.
 
 An outsider that cosigns by MuSig2 commits first: its public nonces stand in the PSBT that the client signed. One that
 signs a plain leaf key may sign at any time. Neither writes a verdict, and neither ever sees our nonces twice.

@@ -125,7 +125,7 @@ def lacking(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iter
 
 
 def consent_in(letter: Letter, roster: Roster, node: bytes) -> Consent:
-    """What a signed consent says about a change at `node`; BadLetter when it is no node's or person's of this cluster.
+    """What a signed consent says about a change at `node`; BadLetter unless a node or person of ours gave it.
 
     The letter may have come by any way: its signature was checked when it was opened, and it binds the change.
     """

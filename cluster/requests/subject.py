@@ -104,7 +104,7 @@ class Subject:
         return self._tasks[name]
 
     def admits(self, nodes: frozenset[int], outsiders: frozenset[int]) -> bool:
-        """Whether these may sign together now; a cosigner that is no node must have committed."""
+        """Whether these may sign together now; a cosigner that is not a node must have committed."""
         quorums = self.quorums
         if quorums is None:
             return not outsiders and self.route.admits(nodes)
@@ -123,7 +123,7 @@ class Subject:
         return any(not quorum & refusing for quorum in self.quorums)
 
     def outside(self, participants: frozenset[int]) -> tuple[Signer, ...]:
-        """The signers of a quorum that are no nodes."""
+        """The signers of a quorum that are not nodes."""
         return self.offers.of(participants, self.route)
 
     def session_id(self, signers: Sequence[Signer]) -> bytes:

@@ -46,7 +46,7 @@ def read_brought(path: Path, *, max_bytes: int) -> bytes:
 
 
 def unwrapped(data: bytes) -> bytes:
-    """A text as UTF-8 and without what other programs wrap it into; bytes that are no text as they are."""
+    """A text as UTF-8 and without what other programs wrap it into; bytes that are not text as they are."""
     encoding = next((name for beginning, name in _UTF_16 if beginning.match(data)), "utf-8")
     try:
         text = data.decode(encoding).replace("\ufeff", "")

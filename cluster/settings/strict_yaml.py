@@ -55,7 +55,7 @@ _NUMBER_LIKE = re.compile(
 _BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n", "true", "false"})
 _RESERVED_WORDS = _BOOLEAN_LIKE | {"null"}
 # Characters that make a reader of the file see something else than the program does: controls, spaces that are none,
-# what has no width, what turns the direction, and what is no character at all. A carriage return alone ends a line
+# what has no width, what turns the direction, and what is not a character at all. A carriage return alone ends a line
 # for YAML, and a comment with it, where an editor shows one line and a terminal the second over the first. A tab is
 # as wide as each editor likes, and each parser allows it in other places.
 _DECEIVING = re.compile(

@@ -67,7 +67,7 @@ MAX_EMPTY_PAGES = 100
 
 
 class StoreUnavailable(PeerError):
-    """The state store cannot be reached now, or what it answers is no answer; nothing is known about the write."""
+    """The state store cannot be reached now, or what it answers is not an answer; nothing is known about the write."""
 
 
 class StoreLoginRefused(AuthenticationError):

@@ -68,7 +68,7 @@ _SCHEMA: dict[str, dict[str, tuple[int, Any, str]]] = {
 
 
 class BadReply(ValueError):
-    """What came is no message of the protocol."""
+    """What came is not a message of the protocol."""
 
 
 def _described() -> Any:

@@ -72,7 +72,7 @@ class Anchor:
         return Anchored(Head(int.from_bytes(height, "big"), head), int.from_bytes(lineage, "big"), "")
 
     def check_file(self) -> None:
-        """Raises ConfigError where a file lies that is no anchor, not even a damaged one: it would be written over."""
+        """Raises ConfigError for a file that is not even a damaged anchor: it would be written over."""
         try:
             size = self.path.stat().st_size
             raw = read_file(self.path, max_bytes=_READ_BYTES) if size <= _READ_BYTES else b""

@@ -54,7 +54,7 @@ class Witness:
 
     @staticmethod
     def head_in(raw: bytes) -> Head:
-        """The head that a note says; the start of a chain if it is no whole note."""
+        """The head that a note says; the start of a chain if it is not a whole note."""
         body, check = raw[:_BODY], raw[_BODY:]
         if len(body) != _BODY or check != _checksum(body):
             return Head()

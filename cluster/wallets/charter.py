@@ -48,7 +48,7 @@ class CharterMember(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Outsider(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A participant that is no node: its name, its extended key as `[fingerprint/path]xpub`, and whether it cosigns."""
+    """A participant that is not a node: its name, its key as `[fingerprint/path]xpub`, and whether it cosigns."""
 
     name: Name
     key: Annotated[str, Meta(max_length=MAX_EXPRESSION_CHARS)]

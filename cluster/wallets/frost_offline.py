@@ -17,7 +17,7 @@ def sign_last(
     tasks: Sequence[SigningTask],
     entropy: bytes,
 ) -> Part:
-    """BIP 445 DeterministicSign for each task, with fresh randomness mixed in; ValueError when it is no session."""
+    """BIP 445 DeterministicSign for each task, with fresh randomness mixed in; ValueError when it is not a session."""
     if any(len(other.pubnonces) != len(tasks) for other in others):
         raise ValueError("not one nonce per signing task")
     try:

@@ -60,7 +60,7 @@ class Route:
 
     @property
     def outsiders(self) -> frozenset[int]:
-        """The participants of this way that are no nodes."""
+        """The participants of this way that are not nodes."""
         return frozenset().union(*(self.quorums or ())) - self.nodes
 
     def admits(self, participants: frozenset[int]) -> bool:

@@ -231,7 +231,7 @@ _CODE = {
     "quorum": "quorum",
     "conditions": "conditions",
 }
-"""Where the tags that are no rules of their own are given, by group; the others by the judge itself."""
+"""Where the tags that are not rules of their own are given, by group; the others by the judge itself."""
 
 
 def _tag(tag: Tag) -> tuple[str, ...]:

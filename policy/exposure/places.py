@@ -51,7 +51,7 @@ class Place:
 
     @property
     def least_sats(self) -> int:
-        """The smallest payment there that is no dust."""
+        """The smallest payment there that is not dust."""
         return max(1, dust_limit(self.output(0, 0)))
 
 

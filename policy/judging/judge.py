@@ -125,7 +125,7 @@ def _layer(profile: Profile, facts: Facts) -> _Layer:
         ),
         (*decided, *perhaps),
         tuple(f"rule `{name}` of {profile.name} holds for a spend" for name in noted),
-        # What cannot be decided refuses, but is no ground to freeze a wallet.
+        # What cannot be decided refuses, but is not a ground to freeze a wallet.
         any(one.freezes for one in decided) or any(rule.freeze and hit.surely for rule, hit in denied),
     )
 

@@ -46,7 +46,7 @@ def _pays_only(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
 def _pays_any(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
     others = facts.spend.outputs_to_others
     looked_at = others if others or not (wanted.own or wanted.anyone) else facts.spend.change_outputs
-    # Anyone is anyone: a payee without an address is no exception.
+    # Anyone is anyone: a payee without an address is not an exception.
     # A swap counts by its address too: a proof must not hide one that is denied.
     hit = next(
         (

@@ -34,7 +34,7 @@ _INTEGER_LIMIT = 10**9
 
 
 class NotAQuantity(ValueError):
-    """A text that is no quantity of the wanted kind; says what is wrong, without the hint how to write it."""
+    """A text that is not a quantity of the wanted kind; says what is wrong, without the hint how to write it."""
 
 
 @dataclass(frozen=True, slots=True)

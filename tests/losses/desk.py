@@ -118,7 +118,7 @@ class Desk(Machines):
         assert "scantxoutset" in str(self.shown)
         self.lists_coins()
         if self.kind.cosigned:
-            write, export, rescue, finish = steps(RESCUE, "If somebody who is no node must sign too", 4)
+            write, export, rescue, finish = steps(RESCUE, "If a co-signer must sign too", 4)
             self.types(write, at)
             self.cosigns(export, rescue, finish, at)
         else:
