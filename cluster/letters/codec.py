@@ -189,8 +189,9 @@ def _decode(letter: bytes, signature: bytes) -> Letter:
         )
     if len(letter) > KINDS[header.kind].cap:
         raise BadLetter("letter-oversize", f"a {header.kind.name} of {len(letter)} bytes")
+    bodies = _bodies(header.kind)
     try:
-        body = _bodies(header.kind).decode(frame.body)
+        body = bodies.decode(frame.body)
     except _MALFORMED:
         raise BadLetter("letter-form", f"not a {header.kind.name}") from None
     if _encoder.encode([header, body]) != letter:
