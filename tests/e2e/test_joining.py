@@ -88,8 +88,9 @@ def test_the_doctor_names_what_is_left_to_do(purse: Purse) -> None:
     found = {one["code"]: one["do"] for one in json.loads(done.stdout)["found"]}
     assert {"anchor-beside", "no-copy-outside", "one-machine"} <= set(found)
     assert done.returncode == 3
-    stick = Path("/dev/shm") / f"{devices.root.name}-{os.getpid()}.json"
-    if stick.parent.is_dir() and os.stat(stick.parent).st_dev != os.stat(devices.root).st_dev:
+    disks = (disk for disk in map(Path, ("/dev/shm", "/var/tmp")) if disk.is_dir())
+    if other := next((disk for disk in disks if disk.stat().st_dev != devices.root.stat().st_dev), None):
+        stick = other / f"{devices.root.name}-{os.getpid()}.json"
         try:
             assert devices.run("phone", "backup", "show", "--out", str(stick)).returncode == 0
             assert devices.run("phone", "backup", "check", str(stick)).returncode == 0
