@@ -359,6 +359,8 @@ class Story:
         if honest_nodes < self.made.kind.t:
             return
         view = world.ask("client", self.psbt(250, 1, own_script(self.made.wallet), 9_000), life_ms=PROBE_MS)
+        if self.losses.began_twice() and not world.run(lambda: view.final is not None, ms=HEALED_MS):
+            self.losses.owners()
         self.lively = world.run(lambda: view.final is not None, ms=PROBE_MS)
 
     def end(self) -> None:

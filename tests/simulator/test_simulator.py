@@ -14,6 +14,7 @@ from unittest.mock import patch
 import pytest
 from simulator import __main__ as command
 from simulator import ranges
+from simulator.losses import Losses
 from simulator.outcome import FAULTS, REQUESTS
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
@@ -43,6 +44,12 @@ def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
         assert outcome.faulty == "", f"make simulate SEEDS={seed}"
         assert outcome.requests >= REQUESTS
         assert outcome.faults.total() >= FAULTS
+
+
+def test_a_lineage_that_was_begun_twice_signs_once_owners_have_settled_it() -> None:
+    assert run_seed(1836).faulty == ""
+    with patch.object(Losses, "began_twice", lambda _: False):
+        assert "was not signed" in run_seed(1836).faulty
 
 
 def test_a_seed_is_the_same_bytes_every_time() -> None:
