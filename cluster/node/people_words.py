@@ -52,12 +52,6 @@ class PeopleWords:
             if any(not one.word.yes for one in stated.values())
         }
 
-    @property
-    def refusing(self) -> set[bytes]:
-        """The requests of which somebody said a no that stands."""
-        stated = (one for words in self._stated.values() for one in words.values())
-        return {one.letter.header.request_id for one in stated if not one.word.yes}
-
     def forget(self, spend_id: bytes) -> None:
         """No request for this spend is left, and nobody says no to it."""
         self._stated.pop(spend_id, None)

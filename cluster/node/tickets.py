@@ -64,7 +64,6 @@ class Said:
     word: OwnerWord
     until_ms: int
     freezes: int
-    request_id: bytes
     invoices: tuple[bytes, ...]
 
 
@@ -87,6 +86,7 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         self.people = PeopleWords()
         self.commitments = Commitments()
         self._answers: dict[bytes, Said] = {}
+        self._spoken_of: dict[bytes, bytes] = {}
         self._waits: dict[bytes, Waiting] = {}
         self._told: dict[tuple[bytes, str], None] = {}
 
@@ -188,18 +188,18 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         What was said of a spend counts for every request for it, and a no for good. So all of a spend go at once.
         """
         kept = {one.judged.spend_id for one in self.whole.values() if one.judged is not None}
-        kept |= {one.spend_id for one in self.ended.values() if one.expires_at_ms >= wall_ms - self.kept_ms}
+        kept |= {spend_id for i, spend_id in self._spoken_of.items() if i in self.whole}
+        since_ms = wall_ms - self.kept_ms
+        kept |= {self._spend_of(one) for one in self.ended.values() if one.expires_at_ms >= since_ms}
         kept |= {spend_id for spend_id, said in self._answers.items() if not said.word.yes}
         kept |= self.people.refused | self._waits.keys()
         told = {request_id for request_id, _ in list(self._told)[-MAX_NOTICES:]}
-        kept |= {one.spend_id for i, one in self.ended.items() if i in told}
-        # A no may have been said of a request that was never judged, which names no spend.
-        no_to = {
-            said.request_id for said in self._answers.values() if not said.word.yes
-        } | self.people.refusing
-        self.chosen = frozenset(
-            i for i, one in self.ended.items() if one.spend_id not in kept and i not in no_to
-        )
+        kept |= {self._spend_of(one) for i, one in self.ended.items() if i in told}
+        self.chosen = frozenset(i for i, one in self.ended.items() if self._spend_of(one) not in kept)
+
+    def _spend_of(self, trace: TicketTrace) -> bytes:
+        """A request that was never judged names no spend; what the owner or a person said of it does."""
+        return self._spoken_of.get(trace.request_id, trace.spend_id)
 
     def needs(self, entry: Body) -> bool:
         """Whether a start must read a record about requests, once those that were chosen are put away."""
@@ -226,7 +226,8 @@ class Tickets(Shelf[Ticket, TicketTrace]):
 
     def put_away(self, kept: SnapshotKept) -> None:
         """What was said of them goes with them."""
-        spends = {self.ended[request_id].spend_id for request_id in self.chosen}
+        spends = {self._spend_of(self.ended[request_id]) for request_id in self.chosen}
+        self._spoken_of = {i: spend_id for i, spend_id in self._spoken_of.items() if i not in self.chosen}
         self._told = {told: None for told in self._told if told[0] not in self.chosen}
         super().put_away(kept)
         for spend_id in spends:
@@ -249,6 +250,7 @@ class Tickets(Shelf[Ticket, TicketTrace]):
                 assert isinstance(letter.body, PersonSays)
                 freezes = self._judge.holds.count_at(wallet_id, letter.body.said_at_ms)
                 ticket = self.whole[letter.header.request_id]
+                self._spoken_of[ticket.request_id] = letter.body.spend_id
                 self.people.keep(letter, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.invoices)
             case WaitKept(spend_id=spend_id, since_ms=since_ms):
                 waiting = {
@@ -319,9 +321,8 @@ class Tickets(Shelf[Ticket, TicketTrace]):
             entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerKept)
         )
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
-        self._answers[entry.spend_id] = Said(
-            word, ticket.expires_at_ms, freezes, ticket.request_id, ticket.invoices
-        )
+        self._answers[entry.spend_id] = Said(word, ticket.expires_at_ms, freezes, ticket.invoices)
+        self._spoken_of[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes
         if entry.yes and ticket.state is State.REFUSED:
             ticket.state, ticket.judgement = State.OPEN, Judgement.nothing_yet()

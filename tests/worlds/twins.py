@@ -85,6 +85,7 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "ended": tickets.ended | {i: trace_of(one) for i, one in tickets.whole.items() if not one.live},
         "owner's words": tickets._answers,
         "people's words": tickets.people._stated,
+        "spends spoken of": tickets._spoken_of,
         "waits": tickets._waits,
         "outsiders' nonces": tickets.commitments._requests,
         "notices": tickets._told,

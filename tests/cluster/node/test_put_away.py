@@ -14,6 +14,7 @@ from worlds.company import HEAD, PEOPLE
 from worlds.policed import PolicedWorld
 from worlds.quorums import HOUR_MS, Quorums
 from worlds.spends import STRANGER, payment
+from worlds.twins import unlike
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
@@ -136,6 +137,28 @@ def test_a_persons_no_outlives_a_snapshot_though_the_request_was_never_judged(sn
     assert world.run(lambda: world.node("node0").ticket(again) is not None)
     world.run(ms=3_000)
     assert world.node("node0").ticket(again).judgement.decision is Decision.REFUSE
+
+
+@pytest.mark.parametrize("who", ["owner", "bob"])
+@pytest.mark.parametrize("is_asked_again", [False, True])
+def test_a_yes_to_a_request_never_judged_goes_with_its_spend(who: str, is_asked_again: bool) -> None:
+    world, request_id, wallet = unjudged(HEAD + "    then: {wait: {delay: 9h, cancel: [board]}}\n")
+    if who == "owner":
+        world.answer("node0", Answer(request_id, True))
+    else:
+        world.says(who, request_id, True)
+    world.run(ms=3_000)
+    world.advance(31 * MINUTE_MS)
+    world.run(ms=5_000)
+    world.hook = honest
+    world.advance(2 * HOUR_MS)
+    world.run(ms=20_000)
+    if is_asked_again:
+        world.request(wallet, payment(wallet, script=STRANGER), "again")
+        world.run(ms=3_000)
+    world.snapshot("node0", kept_ms=HOUR_MS)
+    assert unlike(world) == ""
+    assert (request_id in world.node("node0").signing.tickets.ended) is is_asked_again
 
 
 # What is judged in the very step of a snapshot sees a book without the newest bookings, and keeps it.
