@@ -230,7 +230,9 @@ def ask(
             tell_news(client.call.output, verdicts, view)
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost it: the very same letter goes again
-            return not view.open or view.hopeless or (offline and _needs_a_trip(view))
+            # What comes before the answer to its Hello was kept for it, and the signature may follow.
+            is_present = line.client.cluster.heard
+            return not view.open or view.hopeless or (offline and is_present and _needs_a_trip(view))
 
         try:
             line.wait(over, timeout_s)
