@@ -158,6 +158,7 @@ def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(feed_module, "QUEUE_BYTES", 100_000)
+    monkeypatch.setattr(feed_module, "PIECE_BYTES", 20_000)  # one more goes in while there is any room
     loop = Loop(place).begin()
     loop.commit(records(3))
     loop.in_step()
