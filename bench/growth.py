@@ -2,7 +2,7 @@
 
 One payment is signed by a living cluster. Its records are then written again and again with other ids, coins and times,
 spread over ten years, and each machine takes its snapshots in between as it does by itself.
-`ASSENT_BENCH_SIGNATURES=1000000` takes ten minutes.
+`ASSENT_BENCH_SIGNATURES=1000000` takes a quarter of an hour.
 """
 
 from __future__ import annotations
