@@ -70,7 +70,6 @@ class Losses:
         self.coordinators: dict[str, bool] = {}
         self.changed: set[str] = set()
         """The nodes of which another disk was put in: nobody else may be quarantined or doubted."""
-        self._lost_lineages: set[tuple[str, int]] = set()
         self.wrong = ""
         """What a loss showed to be wrong; "" where nothing."""
 
@@ -133,7 +132,7 @@ class Losses:
     def dead(self) -> None:
         """A node's disk is dead: it is made anew from its words and what another party has of the wallet."""
         name = self.random.choice(self._honest())
-        self._lose(name, kept=0)
+        self.changed.add(name)
         self.world.change_disk(name, self._recovered(name))
         if name in self.world.anchors:
             self.world.anchors[name] = self.world.new_anchor(name)  # no file yet, as the how-to says
@@ -141,19 +140,6 @@ class Losses:
         self.world.propose_policy(name, self.policies[name])
         self.first[name] = len(self.world.commits[name])
         self.faults["disk dead, recovered from words"] += 1
-
-    def _lose(self, name: str, *, kept: int) -> None:
-        self.changed.add(name)
-        lost = map(read, self.world.seats[name].disk[kept:])
-        self._lost_lineages |= {(name, one.lineage) for one in lost if isinstance(one, LineageKept)}
-
-    def began_twice(self) -> bool:
-        """Whether a node lost a lineage and began another in the same minute, and so under the same number.
-
-        Its peers may find the two ends of that one at any later time, and then their owners must settle it.
-        """
-        world = self.world
-        return any((name, world.node(name).heads.lineage) in self._lost_lineages for name in world.node_names)
 
     def _known_of(self, name: str, lineage: int) -> int:
         """How many records of a node some honest peer knows of."""
@@ -176,8 +162,8 @@ class Losses:
         earlier = [height for height in world.commits[name][self.first[name] :] if height < below]
         if not earlier:
             return False
+        self.changed.add(name)
         disk = world.seats[name].disk[: self.random.choice(earlier)]
-        self._lose(name, kept=len(disk))
         kept = world.commits[name]
         world.change_disk(name, disk)
         world.commits[name] = [height for height in kept if height <= len(disk)]

@@ -30,7 +30,6 @@ from worlds.world import Crash
 
 from cluster.cli.audit import report_of
 from cluster.devices.client import Client
-from cluster.node.node import HELLO_EVERY_MS
 from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
 from cluster.records.chain import NO_WALLET
 from cluster.requests.drills import copy_digest
@@ -345,8 +344,6 @@ class Story:
             self.losses.owners()
             world.run(ms=HEALED_MS)
         honest_nodes = [name for name in world.node_names if name not in self.network.liars]
-        # An echo takes two heartbeats, but three where two nodes beat together and change their order.
-        world.run(lambda: not world.unheard(honest_nodes, HEARD_WITHIN_MS), ms=HELLO_EVERY_MS)
         self.unheard = world.unheard(honest_nodes, HEARD_WITHIN_MS)
 
     def probe(self) -> None:
@@ -362,8 +359,6 @@ class Story:
         if honest_nodes < self.made.kind.t:
             return
         view = world.ask("client", self.psbt(250, 1, own_script(self.made.wallet), 9_000), life_ms=PROBE_MS)
-        if self.losses.began_twice() and not world.run(lambda: view.final is not None, ms=HEALED_MS):
-            self.losses.owners()
         self.lively = world.run(lambda: view.final is not None, ms=PROBE_MS)
 
     def end(self) -> None:

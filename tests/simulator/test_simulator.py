@@ -14,7 +14,6 @@ from unittest.mock import patch
 import pytest
 from simulator import __main__ as command
 from simulator import ranges
-from simulator.losses import Losses
 from simulator.outcome import FAULTS, REQUESTS
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
@@ -27,7 +26,7 @@ from cluster.peers.heartbeats import BeatDesk
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-20"))
+SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-40"))
 AT_ONCE = 20
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
@@ -44,12 +43,6 @@ def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
         assert outcome.faulty == "", f"make simulate SEEDS={seed}"
         assert outcome.requests >= REQUESTS
         assert outcome.faults.total() >= FAULTS
-
-
-def test_a_lineage_that_was_begun_twice_signs_once_owners_have_settled_it() -> None:
-    assert run_seed(1836).faulty == ""
-    with patch.object(Losses, "began_twice", lambda _: False):
-        assert "was not signed" in run_seed(1836).faulty
 
 
 def test_a_seed_is_the_same_bytes_every_time() -> None:
@@ -106,7 +99,7 @@ def test_a_broken_guard_against_losses_is_found(what: str) -> None:
 
 @pytest.mark.slow
 def test_seeds_lose_everything_that_can_be_lost() -> None:
-    outcomes = [unbroken(seed) for seed in range(1, 21)]
+    outcomes = [unbroken(seed) for seed in range(1, 31)]
     faults = sum((outcome.faults for outcome in outcomes), Counter[str]())
     for fault in ("coordinator's database lost", "older disk", "older disk in calm", "disk dead"):
         assert sum(count for kind, count in faults.items() if kind.startswith(fault)) > 1, fault
