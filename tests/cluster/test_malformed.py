@@ -1,6 +1,6 @@
 """Malformed bytes at every door: whatever comes, a reader answers with its own error, soon, and never with another.
 
-Hypothesis changes good bytes in any way it likes. `ASSENT_FUZZ_S` says for how many seconds each door is tried (2
+Hypothesis changes good bytes in any way it likes. `ASSENT_FUZZ_S` says for how many seconds each door is tried (3
 unless it does: half a minute for all of them); `ASSENT_FUZZ_SEED` where to begin, another number for another night.
 """
 
@@ -53,7 +53,7 @@ from taproot import Payment, PsbtRefused, build_psbt, read_spend, same_wallet, w
 
 pytestmark = pytest.mark.patient
 
-SECONDS = float(os.environ.get("ASSENT_FUZZ_S", "2"))
+SECONDS = float(os.environ.get("ASSENT_FUZZ_S", "3"))
 FIRST = int(os.environ.get("ASSENT_FUZZ_SEED", "1"))
 SLOW_S = 3.0
 """So much processor time no reader may take over anything that fits through its door."""

@@ -47,7 +47,7 @@ def leaf(random: Random, number: int) -> Leaf:
     return Leaf(f"leaf-{number}", keys, random.randint(1, count), older, after)
 
 
-@settings(max_examples=settings.default.max_examples // 3)
+@settings(max_examples=40, deadline=None)
 @given(st.integers(0, 2**32), st.integers(0, 9), st.integers(0, 8))
 def test_any_wallet_expands_as_the_library_does(seed: int, quorum: int, recovery: int) -> None:
     random = Random(seed)
