@@ -231,7 +231,7 @@ def ask(
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost it: the very same letter goes again
             # What comes before the answer to its Hello was kept for it, and the signature may follow.
-            is_present = line.client.cluster.heard
+            is_present = line.client.cluster.greeted
             return not view.open or view.hopeless or (offline and is_present and _needs_a_trip(view))
 
         try:

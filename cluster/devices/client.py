@@ -284,7 +284,7 @@ class Client(Device):
         view, drill = self.signing.get(request_id), self.drills.get(request_id)
         match letter.body:
             case Hello() as hello:
-                self.cluster.heard = True
+                self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
             case OpenList() | WalletShown() | Status() if self.search and request_id == self.search.question:
                 self.search.hear(letter, turn)

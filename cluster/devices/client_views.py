@@ -200,10 +200,11 @@ class KeygenView:
 
 @dataclass(slots=True)
 class ClusterView:
-    """Who the coordinator says is there."""
+    """Who the coordinator says is there. What came before it `greeted` this client, it had kept for it."""
 
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     heard: bool = False
+    greeted: bool = False
 
 
 def check_versions(hello: Hello) -> None:

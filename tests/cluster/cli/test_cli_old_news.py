@@ -10,6 +10,7 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.cli.output import Output
 from cluster.cli.sign import ask
+from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting
 from cluster.letters.kinds import Decision
 from cluster.node.owner_words import Answer
@@ -26,6 +27,7 @@ def asked_again(*, is_signed):
     world, kept = World(judges=judge), []
     wallet = world.make_wallet()
     world.hook = lambda letter: kept.append(letter) or [] if letter.addressee == "client" else [letter]
+    world.run(ms=2 * REPEAT_MS)  # it asks who is there, and that answer is kept too
     first = world.request(wallet, payment(wallet))
     world.run(ms=500)
     if is_signed:
