@@ -50,13 +50,22 @@ OBJECTION_MS = 2_000
 REBUILT_MS = 10_000
 """How long a recovered node waits to hear of its earlier life: its budgets are exhausted anyway."""
 
-_MINUTE_MS = 60_000
+_FIRST_SECOND = 1_700_000_000
+"""A lineage has 31 bits, so it counts seconds from here. That is more than the minutes since 1970 of older nodes."""
+
+_LAST_BY_CLOCK = 2_000_000_000
+"""The year 2087. A clock that says more leaves room for the lineages that follow."""
 
 _CARRIED = frozenset({Kind.HEAD_ASK, Kind.HEAD_SAID})
 
 
 PEER_HEAD = "peer-head"
 """The kind of those records that count as no deed: what only notes others must move nobody to note it."""
+
+
+def lineage_at(wall_ms: int) -> int:
+    """The least number of a lineage that begins at this time."""
+    return min(wall_ms // 1000 - _FIRST_SECOND, _LAST_BY_CLOCK)
 
 
 @dataclass(slots=True)
@@ -327,8 +336,8 @@ class HeadDesk:
         self._exhaust(turn)
         seen = 0 if self.quarantine is None else self.quarantine.seen_lineage
         lineage = max(self.lineage, self._asking.seen_lineage, seen) + 1
-        # There may have been further ones, hidden from here or from the peers heard; none of those was this minute.
-        lineage = max(lineage, turn.now.wall_ms // _MINUTE_MS)
+        # There may have been further ones, hidden from here or from the peers heard; none of those was this second.
+        lineage = max(lineage, lineage_at(turn.now.wall_ms))
         turn.note(LineageKept(turn.now.wall_ms, lineage))
         turn.lineage = self.lineage
         self._vouched = True

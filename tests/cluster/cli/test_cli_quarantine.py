@@ -16,6 +16,7 @@ from cluster.letters.kinds import Heartbeat
 from cluster.owner.answers import Heads
 from cluster.owner.node_desk import NodeDesk, proof_of
 from cluster.owner.node_facts import heads_facts
+from cluster.peers.heads import lineage_at
 
 
 def lines(world_facts: Heads) -> str:
@@ -74,7 +75,7 @@ def test_only_the_owner_ends_a_quarantine() -> None:
     with pytest.raises(AuthenticationError):
         desk.handle({"do": "end-quarantine", "peer": ""}, now, world.entropy())
     assert quarantine(world) is not None
-    assert end() == now.wall_ms // 60_000
+    assert end() == lineage_at(now.wall_ms)
     assert quarantine(world) is None
 
 

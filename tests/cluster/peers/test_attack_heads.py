@@ -33,7 +33,7 @@ from cluster.peers.heads import ANSWER_EVERY_MS, REBUILT_MS
 from cluster.peers.heartbeats import KEEP_BYTES, KEEP_EVERY_MS, MAX_SETTLED
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
 from cluster.records.clocks import RecoveredKept
-from cluster.records.heads import PeerHeads
+from cluster.records.heads import LineageKept, PeerHeads
 from cluster.records.journal import note, read
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from curve import tagged_hash
@@ -344,6 +344,30 @@ def test_a_node_that_is_recovered_twice_while_its_peers_are_hidden_begins_no_lin
     assert quarantine(world) is None
     assert [notice.code for notice in world.seats["node1"].told] == []
     assert sign(world, wallet, "in the second")
+
+
+def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice() -> None:
+    world, _, disk = lived(1)
+    kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
+    world.hook = hiding(HEADS)
+    lineages = []
+    for _ in range(4):
+        put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+        world.answer("node0", QuarantineEnded())
+        lineages.append(world.node("node0").heads.lineage)
+        world.run(ms=1_000)
+    assert lineages == sorted(set(lineages))
+
+
+@pytest.mark.parametrize("year", [1970, 2099, 9999])
+def test_a_lineage_that_begins_by_an_absurd_clock_can_be_said_and_followed(year: int) -> None:
+    world, _, disk = lived(1)
+    kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
+    world.advance((year - 1970) * 365 * 24 * 60 * MINUTE_MS + MINUTE_MS - world.now.wall_ms)
+    put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+    world.answer("node0", QuarantineEnded())
+    (begun,) = (body for body in map(read, world.seats["node0"].disk) if isinstance(body, LineageKept))
+    assert 0 < begun.lineage < 2**31 - 1_000_000
 
 
 def test_a_node_that_is_recovered_twice_while_an_honest_peer_is_kept_blind_begins_no_lineage_twice() -> None:

@@ -503,6 +503,7 @@ def test_an_older_copy_of_after_the_end_is_noticed_again() -> None:
     assert kept is not None
     assert kept.seen_lineage == lineage > 0
     world.run(ms=1_000)
+    world.now = replace(world.now, wall_ms=world.now.wall_ms - 10 * MINUTE_MS)  # the clock is no help
     world.answer("node0", QuarantineEnded())
     assert world.node("node0").heads.lineage == lineage + 1
 
@@ -530,8 +531,10 @@ def test_a_recovered_node_begins_a_lineage_above_its_earlier_life() -> None:
     kept = [record for record in disk if record.kind in kinds]
     put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
     assert world.run(lambda: world.node("node0").heads.settled, ms=REBUILT_MS)
+    second = world.now.wall_ms // 1000
     world.run(ms=20_000)
-    assert world.node("node0").heads.lineage == world.now.wall_ms // MINUTE_MS
+    assert world.node("node0").heads.lineage == second - 1_700_000_000
+    assert world.node("node0").heads.lineage > world.now.wall_ms // MINUTE_MS, "what older releases count"
     assert [notice.code for notice in world.seats["node1"].told] == []
     world.stop("node2")
     assert sign(world, wallet, "recovered")
