@@ -94,6 +94,12 @@ class FreezeCarrier:
 LIVES_KEPT = 4
 """Of how many boot ids of one node the newest heartbeat is kept: two that live at once must both be seen."""
 
+ANSWER_AFTER_MS = 250
+"""How long the answer to a heartbeat waits, so that two nodes that beat together hear each other whichever is first.
+
+Answered at once, each would lose a heartbeat of the other whenever they change places.
+"""
+
 
 class HeadCarrier:
     """Keeps each node's newest heartbeats, and gives a node that speaks those of the others, a few letters at most."""
@@ -102,19 +108,31 @@ class HeadCarrier:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._newest: dict[bytes, dict[bytes, SignedLetter]] = {}
         self._given: dict[bytes, set[bytes]] = {}
+        self._answer_at_ms: dict[bytes, int] = {}
 
     def newest(self, node: bytes) -> SignedLetter | None:
         """A node's newest heartbeat, if there was one."""
         return next(reversed(self._newest.get(node, {}).values()), None)
 
     def _beat(self, letter: Letter, turn: Turn) -> None:
-        """Keep a heartbeat, and answer it with those that its sender has not been given."""
+        """Keep a heartbeat; its answer follows shortly."""
         node = letter.header.sender
         kept = self._newest.setdefault(node, {})
         kept.pop(letter.header.boot_id, None)
         kept[letter.header.boot_id] = letter.signed
         if len(kept) > LIVES_KEPT:
             kept.pop(next(iter(kept)))
+        self._answer_at_ms.setdefault(node, turn.now.monotonic_ms + ANSWER_AFTER_MS)
+
+    def tick(self, turn: Turn) -> int | None:
+        """Answer the heartbeats that have waited; when to come again, on the monotonic clock."""
+        for node in [node for node, at_ms in self._answer_at_ms.items() if at_ms <= turn.now.monotonic_ms]:
+            del self._answer_at_ms[node]
+            self._answer(node, turn)
+        return min(self._answer_at_ms.values(), default=None)
+
+    def _answer(self, node: bytes, turn: Turn) -> None:
+        """Give a node the heartbeats that it has not been given."""
         others = [signed for other in self._nodes if other != node for signed in self._beats(other)]
         given = self._given.get(node, set())
         due = [signed for signed in others if signed.signature not in given]

@@ -178,7 +178,12 @@ class Coordinator:
         return turn.step(min(wakes, default=None))
 
     def _wake_desks(self, turn: Turn) -> tuple[int | None, ...]:
-        return self.keygen.tick(turn), self._rebuilding.tick(turn), self._drills.tick(turn)
+        return (
+            self.keygen.tick(turn),
+            self._rebuilding.tick(turn),
+            self._drills.tick(turn),
+            self.heads.tick(turn),
+        )
 
     def _hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 
 from msgspec import msgpack
@@ -71,6 +72,7 @@ class Rescue:
     def __init__(self, world: RescueWorld, wallet: Wallet, psbt: bytes) -> None:
         self.world = world
         self.said: list[Outgoing] = []
+        self._wire: deque[tuple[str | None, Outgoing]] = deque()
         self.public = world.seats[world.gatherer].identity.public
         self.machine = RescueCoordinator(
             roster=world.roster, roster_digest=world.roster_digest,
@@ -82,27 +84,29 @@ class Rescue:
 
     def carry(self, step: Step) -> None:
         """Hand each letter to its node, and each answer back, until nobody says anything more."""
+        self.said += step.say
+        self._wire += [(None, out) for out in step.say]
+        self._deliver()
+
+    def _deliver(self) -> None:
+        """In the order in which they were said, as on a wire; the sender None is who gathers."""
         world = self.world
         names = {seat.identity.public: name for name, seat in world.seats.items()}
-        self.said += step.say
-        for out in step.say:
+        while self._wire:
+            sender, out = self._wire.popleft()
+            letter = (out.letter, out.signature, world.now, world.entropy())
             name = names[out.addressee]
-            node = world.seats[name].machine
-            if not isinstance(node, Node | Person):
-                continue
-            said = node.receive(self.public, out.letter, out.signature, world.now, world.entropy())
-            world.perform(name, said)
-            self.hear(name, said)
+            if sender is not None:
+                self.carry(self.machine.receive(world.seats[sender].identity.public, *letter))
+            elif isinstance(node := world.seats[name].machine, Node | Person):
+                said = node.receive(self.public, *letter)
+                world.perform(name, said)
+                self.hear(name, said)
 
     def hear(self, name: str, step: Step) -> None:
         """What a node said, as far as it is for whoever gathers."""
-        world = self.world
-        for out in step.say:
-            if out.addressee == self.public:
-                sender = world.seats[name].identity.public
-                self.carry(
-                    self.machine.receive(sender, out.letter, out.signature, world.now, world.entropy())
-                )
+        self._wire += [(name, out) for out in step.say if out.addressee == self.public]
+        self._deliver()
 
     def answer(self, name: str, *, yes: bool = True) -> None:
         """A node's owner speaks."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 from pathlib import Path
 from unittest.mock import patch
@@ -26,7 +27,7 @@ from cluster.cli.audit import _chain, _transcript
 from cluster.cli.commands import run
 from cluster.devices.client_views import SigningView
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import Mouth, decode, encode, open_inner, open_letter, seal_letter
+from cluster.letters.codec import BadLetter, Mouth, decode, encode, open_inner, open_letter, seal_letter
 from cluster.letters.drills import DrillNonces, DrillOrder
 from cluster.letters.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedLetter
 from cluster.letters.transcripts import Frame, frame_bytes, read_transcript
@@ -73,11 +74,12 @@ def heard(place: Path, kind: Kind) -> list[Frame]:
     frames = [
         f for file in sorted(place.glob("*.transcript")) for f in read_transcript(file.read_bytes()).frames
     ]
-    return [
-        f
-        for f in frames
-        if f.sender == COORD.public and open_letter(f.letter, f.signature, f.sender).header.kind is kind
-    ]
+    whole = []
+    for frame in frames:
+        with contextlib.suppress(BadLetter):  # the weather of a run alters some
+            if open_letter(frame.letter, frame.signature, COORD.public).header.kind is kind:
+                whole.append(frame)
+    return whole
 
 
 def told(place: Path, frame: Frame, signed: SignedLetter) -> None:

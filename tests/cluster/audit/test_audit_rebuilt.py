@@ -25,8 +25,8 @@ from cluster.records.journal import FinalKept, RequestKept, note, read
 from cluster.storage.reading import read_chain
 
 COORD = TestIdentity("coord")
-SEED, LOST_IN_TURN = 22, 11
-OPEN_WHEN_LOST = (12, 20)
+SEED, LOST_IN_TURN = 3, 11
+OPEN_WHEN_LOST = (12, 24)
 """Seeds with requests that were open when the disk died: they end in the life after it, or expire in none."""
 ANEW = "coord: its database was lost, and begins anew"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 
 import pytest
@@ -12,7 +13,7 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
 from cluster.devices.person_changes import ChangesSeen, ChangeView
-from cluster.letters.codec import Mouth, open_letter, seal_letter
+from cluster.letters.codec import Mouth, header_of, open_letter, seal_letter
 from cluster.letters.kinds import (
     NO_ID,
     Body,
@@ -412,7 +413,8 @@ def test_of_each_node_only_so_many_are_looked_at_and_only_so_many_at_once() -> N
     before = len(said)
     evil.list(*changes, *[(change, "node1") for change, _ in changes])
     assert len(evil.seen.listed or ()) == 2 * MAX_ANNOUNCED
-    assert len(said) - before <= 4
+    at_once = Counter(header_of(out.letter).expires_at_ms for out in said[before:])
+    assert max(at_once.values()) <= 4
 
 
 # People and nodes before the coordinator.

@@ -29,6 +29,7 @@ from worlds.world import ScriptedJudge
 from cluster.letters.codec import Mouth
 from cluster.letters.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedLetter
 from cluster.machine.step import Now
+from cluster.node.node import HELLO_EVERY_MS
 from cluster.node.owner_words import Freeze, QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK, UNPROVEN
@@ -600,6 +601,25 @@ def test_two_nodes_that_sign_before_they_hear_each_other_still_come_to_hear_each
         peer = world.node(name).beats.peers[world.seats[other].identity.public]
         assert peer.fresh_ms is not None, f"{name} hears {other}"
         assert world.now.monotonic_ms - peer.fresh_ms < 20_000
+
+
+def test_two_nodes_that_beat_together_and_change_places_lose_no_heartbeat_by_it() -> None:
+    world, _ = made()
+    world.run(ms=30_000)
+    late = {"node0": 50, "node1": 0}
+
+    def delaying(envelope: Envelope) -> list[Envelope]:
+        beat = envelope.kind is Kind.HEARTBEAT
+        return [replace(envelope, delay_ms=late.get(envelope.sender, 0)) if beat else envelope]
+
+    def stale() -> bool:
+        heard = (peer.fresh_ms for name in late for peer in world.node(name).beats.peers.values())
+        return any(world.now.monotonic_ms - fresh_ms > 3 * HELLO_EVERY_MS + 1_000 for fresh_ms in heard)
+
+    world.hook = delaying
+    for late_ms in (0, 100, 0, 290, 310, 290):
+        late["node1"] = late_ms
+        assert not world.run(stale, ms=6 * HELLO_EVERY_MS)
 
 
 def test_restarts_and_an_own_line_that_is_down_are_no_alarm() -> None:

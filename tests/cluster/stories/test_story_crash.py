@@ -107,7 +107,7 @@ class Prepared:
             world.seats[name].disk = list(disk)
         for name in self.disks:
             world.restart(name)
-        world.run(ms=100)
+        world.run(ms=1_000)
         for seat in world.seats.values():
             seat.steps = 0
         return world

@@ -117,8 +117,9 @@ def test_whoever_gathers_with_a_nodes_words_convicts_no_chain_of_that_node() -> 
     assert rescue.state == "open"
     for out in rescue.said:
         letters.take(SignedLetter(out.letter, out.signature), "node1's transcript")
-    assert letters.of(Kind.HELLO)
-    assert (letters.heads, letters.boot_letters) == ([], {})
+    (life,) = {hello.letter.header.boot_id for hello in letters.of(Kind.HELLO)}
+    stated = {head.letter.header.boot_id for head in letters.heads}  # by the heartbeats that it carried
+    assert life not in stated | {boot_id for _, boot_id in letters.boot_letters}
 
 
 def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:

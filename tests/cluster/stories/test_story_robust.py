@@ -60,7 +60,7 @@ class Prepared:
             world.seats[name].disk = list(disk)
         for name in disks:
             world.restart(name)
-        world.run(ms=100)
+        world.run(ms=1_000)
         return world, wallet
 
 
