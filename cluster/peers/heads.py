@@ -51,7 +51,7 @@ REBUILT_MS = 10_000
 """How long a recovered node waits to hear of its earlier life: its budgets are exhausted anyway."""
 
 _FIRST_SECOND = 1_700_000_000
-"""A lineage has 31 bits, so it counts seconds from here. That is more than the minutes since 1970 of older nodes."""
+"""A lineage has 31 bits, so it counts seconds from here."""
 
 _LAST_BY_CLOCK = 2_000_000_000
 """The year 2087. A clock that says more leaves room for the lineages that follow."""
@@ -64,8 +64,8 @@ PEER_HEAD = "peer-head"
 
 
 def lineage_at(wall_ms: int) -> int:
-    """The least number of a lineage that begins at this time."""
-    return min(wall_ms // 1000 - _FIRST_SECOND, _LAST_BY_CLOCK)
+    """The least number of a lineage that begins at this time; never below its minute, which older releases count."""
+    return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
 
 @dataclass(slots=True)

@@ -20,6 +20,7 @@ from worlds.older_disks import (
     signed_of,
 )
 from worlds.spends import payment
+from worlds.values import replace
 from worlds.wire import Envelope, Hook, honest
 
 from cluster.letters.codec import Letter, Mouth, header_of
@@ -346,21 +347,24 @@ def test_a_node_that_is_recovered_twice_while_its_peers_are_hidden_begins_no_lin
     assert sign(world, wallet, "in the second")
 
 
-def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice() -> None:
+@pytest.mark.parametrize(("behind_days", "apart_ms"), [(0, 1_000), (2_000, MINUTE_MS)])
+def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice(behind_days, apart_ms):
+    """Or within minutes, where its clock is years behind."""
     world, _, disk = lived(1)
     kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
     world.hook = hiding(HEADS)
+    world.now = replace(world.now, wall_ms=world.now.wall_ms - behind_days * 24 * 60 * MINUTE_MS)
     lineages = []
     for _ in range(4):
         put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
         world.answer("node0", QuarantineEnded())
         lineages.append(world.node("node0").heads.lineage)
-        world.run(ms=1_000)
+        world.run(ms=apart_ms)
     assert lineages == sorted(set(lineages))
 
 
 @pytest.mark.parametrize("year", [1970, 2099, 9999])
-def test_a_lineage_that_begins_by_an_absurd_clock_can_be_said_and_followed(year: int) -> None:
+def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_letter_and_leaves_room(year: int) -> None:
     world, _, disk = lived(1)
     kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
     world.advance((year - 1970) * 365 * 24 * 60 * MINUTE_MS + MINUTE_MS - world.now.wall_ms)
