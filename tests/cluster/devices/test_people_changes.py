@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
 from cluster.devices.person_changes import ChangesSeen, ChangeView
-from cluster.letters.codec import Mouth, header_of, open_letter, seal_letter
+from cluster.letters.codec import Mouth, open_letter, seal_letter
 from cluster.letters.kinds import (
     NO_ID,
     Body,
@@ -411,10 +411,11 @@ def test_of_each_node_only_so_many_are_looked_at_and_only_so_many_at_once() -> N
     changes = [(replace(evil.true, nonce=bytes([number]) * 32), "node0") for number in range(100)]
     said = evil.world.seats["ann"].said
     before = len(said)
-    evil.list(*changes, *[(change, "node1") for change, _ in changes])
+    entries = [evil.entry(change, node) for node in ("node0", "node1") for change, _ in changes]
+    with patch.object(evil.world, "run"):  # no time passes
+        evil.tell(Kind.CHANGE_LIST, ChangeList(tuple(entries)))
     assert len(evil.seen.listed or ()) == 2 * MAX_ANNOUNCED
-    at_once = Counter(header_of(out.letter).expires_at_ms for out in said[before:])
-    assert max(at_once.values()) <= 4
+    assert 0 < len(said) - before <= 4
 
 
 # People and nodes before the coordinator.
