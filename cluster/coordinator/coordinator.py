@@ -244,6 +244,7 @@ class Coordinator:
 
     def _hello(self, letter: Letter, hello: Hello, turn: Turn) -> None:
         sender = letter.header.sender
+        was_greeted = self._presence.hello(sender) is not None
         mismatch = self._presence.greeted(sender, hello)
         self.signing.heard(sender)
         turn.tell(Kind.HELLO, sender, self._own_hello(turn))
@@ -252,6 +253,8 @@ class Coordinator:
             raise BadLetter("version-mismatch", mismatch)
         if hello.roster_digest != self._roster_digest:
             raise BadLetter("roster-mismatch", "it goes by another roster")
+        if was_greeted and self.roster.role_of(sender) == "node":
+            self._rebuilding.remind(sender, hello, turn)
 
     def _own_hello(self, turn: Turn) -> Hello:
         return Hello(

@@ -22,13 +22,14 @@ from cluster.letters.kinds import (
     HeldRequest,
     HeldWallet,
     HeldWord,
+    Hello,
     Kind,
     NodeStatus,
     RecoveryAck,
     SignedLetter,
     Status,
 )
-from cluster.letters.states import Told
+from cluster.letters.states import Stage, Told
 from cluster.machine.turn import Turn
 
 ASKED_AT_ONCE = 4
@@ -87,6 +88,13 @@ class RebuildingDesk:
             case _:
                 raise BadLetter("letter-kind", "it is none of what nodes hold")
         self._ask(turn)
+
+    def remind(self, node: bytes, hello: Hello, turn: Turn) -> None:
+        """A node says what it holds only once: where that or a wallet was lost on the way, it is to say it anew."""
+        complete = [one.wallet_id for one in hello.wallets if one.stage == Stage.COMPLETE]
+        is_lost = any(self._wallets.lacks(one) and one not in self._asked for one in complete)
+        if is_lost or (complete and node not in self._lists):
+            turn.tell(Kind.HELD_ASK, node, HeldAsk((), ()))
 
     def vouch(self, question: Letter, turn: Turn) -> None:
         """Pass on to a client what each node signed of used addresses just now, or have it say that for the next time.

@@ -29,8 +29,8 @@ _HEARD = {
 }  # fmt: skip
 """What it hears of nodes: all that a signature takes, what time it is, and that none of them is an older copy."""
 
-_TO_CLIENTS = {Kind.STATUS, Kind.PARTLY_SIGNED}
-"""What a client alone is told (here the party that gathers); no node knows what to do with it."""
+_NOT_TO_NODES = {Kind.STATUS, Kind.PARTLY_SIGNED, Kind.HELD_ASK}
+"""What a client alone is told (here the party that gathers), and what only a true coordinator may ask."""
 
 _OF_PEOPLE = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS}
 """What it hears of people, whose yes the policy may ask: what it asks for, and what they say of it."""
@@ -98,7 +98,7 @@ class RescueCoordinator(Coordinator):
             tuple(
                 out
                 for out in step.say
-                if out.addressee in people or msgpack.decode(out.letter)[0][1] not in _TO_CLIENTS
+                if out.addressee in people or msgpack.decode(out.letter)[0][1] not in _NOT_TO_NODES
             ),
             step.ask,
             step.notify,

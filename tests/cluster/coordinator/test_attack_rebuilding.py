@@ -439,3 +439,26 @@ def test_a_false_part_of_a_session_is_never_put_together_with_the_others(
     job = world.coordinator.signing.jobs.whole[view.subject.request_id]
     assert job.state == "cosigning", "after a while they sign anew"
     check_parts(job.subject, job.parts)
+
+
+@pytest.mark.parametrize("lost", [Kind.HELD_LIST, Kind.HELD_ASK, Kind.HELD_WALLET])
+def test_what_nodes_give_back_is_asked_for_again_when_it_was_lost_on_the_way(lost: Kind) -> None:
+    world = World()
+    wallet = world.make_wallet()
+    world.hook = lambda envelope: [] if envelope.kind is lost else [envelope]
+    lose(world)
+    world.run(ms=60_000)
+    assert not world.coordinator.keygen.kept.wallets
+    world.hook = lambda envelope: [envelope]
+    view = world.request(wallet, payment(wallet))
+    assert world.run(lambda: view.final is not None, ms=30_000)
+
+
+def test_a_coordinator_that_lacks_nothing_asks_for_nothing() -> None:
+    world, kinds = World(), set()
+    world.make_wallet()
+    lose(world)
+    world.run(ms=20_000)
+    world.hook = lambda envelope: kinds.add(envelope.kind) or [envelope]
+    world.run(ms=60_000)
+    assert kinds <= {Kind.HELLO, Kind.HEARTBEAT, Kind.BEATS, Kind.STATUS_QUERY, Kind.STATUS}
