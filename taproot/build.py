@@ -6,8 +6,9 @@ A node trusts none of this: it reads every PSBT through `read_spend`, no matter 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, cast
+
+from msgspec import Struct
 
 from taproot.framing import read_frame
 from taproot.reading import TAPROOT_SIGNATURES, read_document, read_spend
@@ -31,8 +32,7 @@ _TAP_DERIVATION = b"\x16"
 """The type of an input's field that names keys and where they are derived (BIP 371)."""
 
 
-@dataclass(frozen=True, slots=True)
-class Coin:
+class Coin(Struct, frozen=True):
     """A coin of the wallet that can be spent.
 
     `previous_tx` is the raw transaction that made it. Taproot needs it not, but with it in the PSBT a wrong amount
@@ -45,8 +45,7 @@ class Coin:
     previous_tx: bytes | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Payment:
+class Payment(Struct, frozen=True):
     """An amount to an output script."""
 
     script: bytes

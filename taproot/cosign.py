@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
+from msgspec import Struct
+
 from curve import schnorr_verify
 from taproot.keys import WalletKey
 from taproot.leaves import LEAF_VERSION, Leaf
@@ -33,8 +35,7 @@ _PUBNONCE_BYTES, _PSIG_BYTES = 66, 32
 _GROUP_ORDER = 0xFFFFFFFF_FFFFFFFF_FFFFFFFF_FFFFFFFE_BAAEDCE6_AF48A03B_BFD25E8C_D0364141
 
 
-@dataclass(frozen=True, slots=True)
-class Contribution:
+class Contribution(Struct, frozen=True):
     """What one participant of an aggregate gave to a PSBT: per input a nonce and a partial signature, or none at all.
 
     Attributes:

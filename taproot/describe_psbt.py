@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from taproot.framing import Map, read_frame
 from taproot.locks import Locks
@@ -22,8 +24,7 @@ if TYPE_CHECKING:
 PathOf = Callable[[bytes], WalletPath | None]
 
 
-@dataclass(frozen=True, slots=True)
-class InputFacts:
+class InputFacts(Struct, frozen=True):
     """One input: its coin, and what stands in it.
 
     `path` is set if the wallet derives the coin's script, within its gap. `nonces`, `partial_signatures` and
@@ -44,8 +45,7 @@ class InputFacts:
     refund: Swap | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class OutputFacts:
+class OutputFacts(Struct, frozen=True):
     """One output; `path` is set if the wallet derives it, within its gap."""
 
     amount_sats: int
@@ -56,8 +56,7 @@ class OutputFacts:
     unproven: Unproven | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class PsbtFacts:
+class PsbtFacts(Struct, frozen=True):
     """A whole PSBT; `fee_sats` is None where an amount is missing, `vsize` is the least that it has once signed."""
 
     version: int

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from msgspec import Struct
+
 from curve import Point, Tweak, tagged_hash
 from taproot.framing import sized
 from taproot.keys import WalletKey
@@ -100,8 +102,7 @@ class Leaf:
         return f"and_v(v:{text},after({self.after}))" if self.after else text
 
 
-@dataclass(frozen=True, slots=True)
-class LeafChild:
+class LeafChild(Struct, frozen=True):
     """A leaf at one address: its script, its keys as points, and the tweaks (branch, index) that lead to each."""
 
     leaf: Leaf

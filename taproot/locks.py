@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf
 from taproot.refusals import PsbtRefused
@@ -14,8 +15,7 @@ _VALUE = 0xFFFF
 _UNIT_S = 512
 
 
-@dataclass(frozen=True, slots=True)
-class Locks:
+class Locks(Struct, frozen=True):
     """What keeps a transaction out of the chain; 0 where there is no such lock.
 
     It can be mined after block `height` and after `time_s` (since 1970), once each of its coins is `coin_blocks` and

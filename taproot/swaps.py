@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
 from hashlib import sha256
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from curve import Point, Tweak, TweakContext
@@ -34,8 +34,7 @@ _SIZED = bytes.fromhex("82012088")
 _TERMS = struct.Struct(">33sII??")
 
 
-@dataclass(frozen=True, slots=True)
-class Lockup:
+class Lockup(Struct, frozen=True):
     """A swap's output script, its leaves with their control blocks, and the tweaks that lead to the refund's key."""
 
     script: bytes

@@ -18,7 +18,8 @@ from cluster.letters.kinds import Decision, Kind, Order, SignedLetter, Verdict
 from cluster.records.chain import NO_WALLET
 from cluster.records.journal import FinalKept, JudgedKept, PersonSaidKept, PolicyKept, RequestKept, SignedKept
 from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
-from cluster.requests.subject import BadRequest, Signed, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed, Subject
 from policy.quorum import Seat
 
 Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]

@@ -27,7 +27,8 @@ from cluster.records.journal import (
     RequestKept,
     SignedKept,
 )
-from cluster.requests.subject import BadRequest, Signed
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed
 from cluster.roster.roster import digest
 
 GRACE_MS = 60_000

@@ -17,7 +17,8 @@ from cluster.letters.codec import BadLetter, open_inner
 from cluster.letters.kinds import Kind, Nonces, Order, PartialSignatures
 from cluster.records.drills import DrillSigned
 from cluster.records.journal import SignedKept
-from cluster.requests.subject import BadRequest, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject
 from cluster.wallets.scheme import Blame, Signer
 
 Challenge = tuple[bytes, int]

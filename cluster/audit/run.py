@@ -24,7 +24,8 @@ from cluster.records.journal import (
     SignedKept,
     UsedKept,
 )
-from cluster.requests.subject import BadRequest, Subject, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, understand
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.profile.profile import Profile

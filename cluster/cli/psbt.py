@@ -23,8 +23,9 @@ from cluster.process.config import read_config
 from cluster.process.device_line import now
 from cluster.process.party import opened
 from cluster.records.journal import FinalKept
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
-from cluster.requests.subject import BadRequest, Signed, ended
+from cluster.requests.subject import Signed, ended
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import read_backup

@@ -44,7 +44,8 @@ from cluster.process.config import read_config
 from cluster.process.device_line import now
 from cluster.process.party import opened, read_own_part
 from cluster.process.rescue_line import RescueLine
-from cluster.requests.subject import BadRequest, Subject, read_once
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, read_once
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public

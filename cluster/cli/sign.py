@@ -26,9 +26,10 @@ from cluster.errors import StateError, UsageError, Waiting
 from cluster.letters.kinds import NO_ID, Decision, Request
 from cluster.letters.states import Told
 from cluster.process.device_line import ClientLine, now
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import with_parts
 from cluster.requests.request_words import request_words
-from cluster.requests.subject import BadRequest, Subject, read_once
+from cluster.requests.subject import Subject, read_once
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
 from policy.profile.spend_words import describe as describe_spend

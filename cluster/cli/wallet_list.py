@@ -39,7 +39,7 @@ def wallets_of(place: DataDir) -> Sequence[WalletShown]:
 def _on_record(place: DataDir, role: str) -> list[WalletShown]:
     """The wallets of a device that has no running process."""
     from cluster.cli.book import book_of
-    from cluster.owner.facts import wallet_facts
+    from cluster.owner.wallet_facts import wallet_facts
     from cluster.process.party import opened
 
     with opened(place, role) as party:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from cluster.letters.codec import Letter
 from cluster.letters.kinds import KINDS, Kind
-from cluster.requests.subject import BadRequest, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import understand
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 

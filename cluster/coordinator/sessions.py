@@ -30,8 +30,9 @@ from cluster.letters.kinds import (
 )
 from cluster.machine.turn import Turn
 from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, FinalKept
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.shelf import most_sessions
-from cluster.requests.subject import BadRequest, Signed, Subject, ended
+from cluster.requests.subject import Signed, Subject, ended
 from cluster.wallets.scheme import Blame, Signer
 
 MAX_HELD_SESSIONS = 4

@@ -39,7 +39,7 @@ from cluster.machine.turn import Turn
 from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, RequestKept
 from cluster.records.past import Chain
 from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict
-from cluster.requests.subject import BadRequest
+from cluster.requests.bad_request import BadRequest
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 

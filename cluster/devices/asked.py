@@ -14,7 +14,8 @@ from cluster.letters.kinds import Kind, Request, SignedLetter, SignerPart
 from cluster.machine.restoring import sense_made_of
 from cluster.records.chain import Body, Record
 from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, read
-from cluster.requests.subject import BadRequest, Signed, Subject, read_once
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed, Subject, read_once
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["Asked", "asked_before", "same_request"]

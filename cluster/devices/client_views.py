@@ -28,8 +28,9 @@ from cluster.letters.statements import read_beat
 from cluster.letters.states import Told
 from cluster.machine.turn import LETTER_LIFE_MS
 from cluster.requests.approvals import read_verdict
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.drills import proven
-from cluster.requests.subject import BadRequest, Signed, Subject, check_parts
+from cluster.requests.subject import Signed, Subject, check_parts
 from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import Blame, KeygenTrouble, Known
 from cluster.wallets.scheme_table import SCHEMES

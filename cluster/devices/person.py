@@ -46,8 +46,9 @@ from cluster.machine.turn import Turn
 from cluster.records.chain import Body
 from cluster.records.journal import PersonSaidKept, RequestKept, WalletComplete, WalletKept
 from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.policy_changes import ReadTexts
-from cluster.requests.subject import BadRequest, understand
+from cluster.requests.subject import understand
 from cluster.roster.roster import RosterError
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import KeygenTrouble

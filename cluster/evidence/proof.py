@@ -28,7 +28,8 @@ from cluster.letters.kinds import (
 )
 from cluster.letters.statements import read_statement
 from cluster.requests.approvals import read_approval
-from cluster.requests.subject import BadRequest, Signed, Subject, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed, Subject, understand
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import Backup, BackupError
 from cluster.wallets.scheme import Blame, Signer

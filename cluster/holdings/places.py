@@ -51,10 +51,8 @@ class CorePlace:
 ChainPlace = NodePlace | ElectrumPlace | CorePlace
 
 
-def read_chain(tree: Node | None) -> tuple[ChainPlace, ...]:
+def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
     """One, or a list of them that must agree; ProfileError says which line is wrong."""
-    if tree is None:
-        return ()
     return tuple(_place(one) for one in (tree.items if isinstance(tree, Sequence) else (tree,)))
 
 

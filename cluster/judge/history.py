@@ -18,7 +18,8 @@ from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
 from cluster.records.chain import Record
 from cluster.records.journal import FrozenKept, JudgedKept, RequestKept, SignedKept, ThawedKept, read
-from cluster.requests.subject import BadRequest, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import understand
 from cluster.wallets.wallet import Wallet
 from policy.trying.simulate import Event
 from policy.verdict import Outcome

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from cluster.letters.codec import BadLetter
 from cluster.records.chain import Record
-from cluster.requests.subject import BadRequest
+from cluster.requests.bad_request import BadRequest
 from cluster.wallets.scheme import KeygenTrouble
 
 _SENSELESS = (ValueError, LookupError, StopIteration, BadLetter, BadRequest, KeygenTrouble)

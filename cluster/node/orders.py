@@ -30,7 +30,8 @@ from cluster.peers.heartbeats import BeatDesk
 from cluster.records.held import SessionKept
 from cluster.records.journal import FinalKept, SignedKept
 from cluster.requests.approvals import Approval, read_approval
-from cluster.requests.subject import BadRequest, Signed, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed, Subject
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.scheme import Part, Signer
 from policy.judging import tags

@@ -14,7 +14,8 @@ from cluster.letters.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonR
 from cluster.letters.offline import BundleTold, Reserve
 from cluster.letters.signing import Final, Order
 from cluster.node.tickets import Tickets
-from cluster.requests.subject import BadRequest, Subject, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, understand
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue

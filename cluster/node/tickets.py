@@ -44,8 +44,9 @@ from cluster.records.journal import (
 )
 from cluster.records.past import Chain, coin_mark, spend_mark
 from cluster.records.snapshots import SnapshotKept
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.shelf import FAILED_WINDOW_MS, Shelf
-from cluster.requests.subject import BadRequest, Subject
+from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
 from taproot import OutPoint

@@ -13,7 +13,8 @@ from cluster.letters.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay
 from cluster.machine.turn import Turn
 from cluster.node.tickets import Tickets
 from cluster.peers.heads import HeadDesk
-from cluster.requests.subject import BadRequest, Subject, describe
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, describe
 from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet

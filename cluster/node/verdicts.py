@@ -41,8 +41,9 @@ from cluster.records.journal import (
     WaitKept,
 )
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.offers import NONCES_USED
-from cluster.requests.subject import BadRequest, request_number, understand
+from cluster.requests.subject import request_number, understand
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 

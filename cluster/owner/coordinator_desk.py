@@ -11,7 +11,8 @@ from cluster.coordinator.plans import Stage
 from cluster.errors import UsageError
 from cluster.machine.step import Now, Step
 from cluster.owner.answers import BackupFile, CoordinatorStatus, NodeReach, WalletMade
-from cluster.owner.facts import called, complaints_shown, text_of, wallet_facts
+from cluster.owner.facts import called, complaints_shown, text_of
+from cluster.owner.wallet_facts import wallet_facts
 from cluster.wallets.backup import backup_of, write_backup
 
 __all__ = ["CoordinatorDesk"]

@@ -6,8 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Protocol, TypeVar
 
 from cluster.errors import StateError, UsageError
-from cluster.letters.states import Stage
-from cluster.owner.answers import AddressesSaid, Complaint, GrantLeftHere, GrantShown, WalletShown
+from cluster.owner.answers import AddressesSaid, Complaint, GrantLeftHere, GrantShown
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter
@@ -22,7 +21,6 @@ __all__ = [
     "grant_facts",
     "is_drill_due",
     "text_of",
-    "wallet_facts",
 ]
 
 
@@ -58,29 +56,6 @@ def addresses_said(wallet: Wallet) -> AddressesSaid:
     known = {"next_receive": receive, "next_change": change}
     looked_for = (wallet.public.gap_end(RECEIVE, **known), wallet.public.gap_end(CHANGE, **known))
     return AddressesSaid(wallet.charter.name, receive, change, looked_for)
-
-
-def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
-    """What commands show of a wallet; addresses and descriptor only once it is complete."""
-    charter = wallet.charter
-    complete = stage == Stage.COMPLETE
-    return WalletShown(
-        name=charter.name,
-        wallet_id=charter.wallet_id.hex(),
-        network=charter.network,
-        stage=stage,
-        t=charter.t,
-        n=charter.n,
-        cosigners=len(charter.cosigners),
-        leaves=tuple(leaf.name for leaf in charter.leaves),
-        scheme=f"{charter.scheme} {charter.spec}",
-        wallet_key=wallet.public.key.key.public_key.hex(),
-        chain_code=wallet.public.key.key.chain_code.hex(),
-        recovery_data=wallet.recovery_data.hex(),
-        descriptor=wallet.public.descriptor() if complete else None,
-        next_receive=wallet.next_receive,
-        next_change=wallet.next_change,
-    )
 
 
 def complaints_shown(counts: Mapping[tuple[bytes, str], int], roster: Roster) -> tuple[Complaint, ...]:

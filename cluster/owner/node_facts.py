@@ -28,7 +28,8 @@ from cluster.owner.answers import (
     Quarantined,
     Receipt,
 )
-from cluster.owner.facts import grant_facts, is_drill_due, wallet_facts
+from cluster.owner.facts import grant_facts, is_drill_due
+from cluster.owner.wallet_facts import wallet_facts
 from cluster.peers.heads import ROLLBACK, UNPROVEN
 from cluster.peers.heartbeats import PEER_HIDDEN, Peer
 from cluster.requests.subject import Subject

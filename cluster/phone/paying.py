@@ -21,6 +21,7 @@ from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
 from cluster.phone.world import Journal, World
 from cluster.records.journal import JudgedKept, SignedKept, read
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.errands import (
     Draw,
     Drawn,
@@ -33,7 +34,7 @@ from cluster.requests.errands import (
     read_result,
     write_errand,
 )
-from cluster.requests.subject import BadRequest, Subject, describe
+from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
 from taproot import payee_text

@@ -14,8 +14,9 @@ from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.letters.kinds import Decision
 from cluster.machine.step import Now, Step
-from cluster.owner.facts import text_of, wallet_facts
+from cluster.owner.facts import text_of
 from cluster.owner.screens import invoices_of, payments_of
+from cluster.owner.wallet_facts import wallet_facts
 from cluster.phone.parcel import Papers
 from cluster.phone.running import Running
 from cluster.phone.world import Journal, World

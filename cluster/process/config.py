@@ -1,21 +1,27 @@
-"""What a data directory is: the `config.yaml` that `assent init` leaves and its owner may change."""
+"""What a data directory is: the `config.yaml` that `assent init` leaves and its owner may change.
+
+Every command reads it, and few files have a section: what reads one is loaded where there is one.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
-from cluster.holdings.places import ChainPlace, read_chain
-from cluster.process.door_config import DoorConfig, read_door, write_door, written_list
 from cluster.roster.roster import NAME
 from cluster.settings.reading import load_settings
 from cluster.settings.strict_yaml import SettingsError
-from cluster.state_store.config import StorePlace, quoted, read_place, write_place
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 from policy.profile.tree import Mapping as Group
+
+if TYPE_CHECKING:
+    from cluster.holdings.places import ChainPlace
+    from cluster.process.door_config import DoorConfig
+    from cluster.state_store.config import StorePlace
 
 __all__ = ["BESIDE", "ROLES", "Config", "read_config", "write_config"]
 
@@ -71,6 +77,9 @@ class Config:
 
 def write_config(config: Config) -> bytes:
     """The file that `assent init` leaves."""
+    from cluster.process.door_config import write_door, written_list
+    from cluster.state_store.config import quoted, write_place
+
     lines = [
         "# What this data directory is. The keys were made for this name and network: do not change them here.",
         f"version: {CONFIG_VERSION}",
@@ -147,7 +156,7 @@ def _config(tree: Node) -> Config:
     for node in (door, tell):
         if node is not None and need_text(role, "") != "coordinator":
             raise ProfileError(node.line, node.path, "is for a coordinator: letters pass there alone")
-    bind, anchor = fields.get("bind"), fields.get("anchor")
+    bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
     if anchor is not None and not need_text(anchor, _ANCHOR).startswith("/"):
         raise ProfileError(anchor.line, anchor.path, _ANCHOR)
     return Config(
@@ -156,15 +165,33 @@ def _config(tree: Node) -> Config:
         network=need_text(fields.need("network", "the network from `assent init`"), "write a network"),
         allow_mainnet=isinstance(allow, Scalar) and allow.value is True,
         bind="" if bind is None else need_text(bind, "write tcp://ADDRESS:PORT"),
-        state_store=None if store is None else read_place(store),
+        state_store=None if store is None else _store(store),
         anchor="" if anchor is None else need_text(anchor, _ANCHOR),
-        chain=read_chain(fields.get("chain")),
+        chain=() if chain is None else _chain(chain),
         coordinators=_moved(fields.get("coordinators")),
         open_requests=_count(fields.get("open_requests")),
-        door=None if door is None else read_door(door),
+        door=None if door is None else _door(door),
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
         socks=_socks(fields.get("socks")),
     )
+
+
+def _store(tree: Node) -> StorePlace:
+    from cluster.state_store.config import read_place
+
+    return read_place(tree)
+
+
+def _chain(tree: Node) -> tuple[ChainPlace, ...]:
+    from cluster.holdings.places import read_chain
+
+    return read_chain(tree)
+
+
+def _door(tree: Node) -> DoorConfig:
+    from cluster.process.door_config import read_door
+
+    return read_door(tree)
 
 
 def _count(tree: Node | None) -> int:

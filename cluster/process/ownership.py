@@ -4,6 +4,8 @@ Assent is an application in an environment of its own, and its packages have pla
 which other distributions use too. If one of them were installed beside us, `import policy` could load a
 stranger's rules. The command asks `ownership_fault` before anything else, and refuses to run on an answer.
 This finds mistakes and careless installs; it cannot stop someone who can already write into the environment.
+
+Every command asks, so the installers' files are read here: to import `importlib.metadata` takes a tenth of a short one.
 """
 
 from __future__ import annotations
@@ -11,10 +13,16 @@ from __future__ import annotations
 import json
 import re
 import sys
-from importlib.metadata import Distribution, distributions
+from collections.abc import Iterator
+from contextlib import suppress
 from importlib.util import find_spec
+from itertools import filterfalse
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
+
+if TYPE_CHECKING:
+    from importlib.resources.abc import Traversable
 
 __all__ = ["DISTRIBUTION", "PACKAGES", "ownership_fault"]
 
@@ -31,29 +39,50 @@ def ownership_fault() -> str | None:
     return _claimed_by_another() or _not_from_home(home) or _not_installed_here(home)
 
 
+def _installed() -> Iterator[Traversable]:
+    """What installers have left of each distribution on the path, in folders or in archives."""
+    for entry in map(Path, sys.path):
+        with suppress(OSError):
+            yield from (one for one in _inside(entry) if one.name.lower().endswith(("dist-info", "egg-info")))
+
+
+def _inside(entry: Path) -> Iterator[Traversable]:
+    if not entry.is_file():
+        return entry.iterdir()
+    import zipfile
+
+    return zipfile.Path(entry).iterdir() if zipfile.is_zipfile(entry) else iter(())
+
+
+def _text(info: Traversable, name: str) -> str:
+    try:
+        return (info / name).read_bytes().decode(errors="replace")
+    except (OSError, KeyError):
+        return ""
+
+
+def _is_ours(info: Traversable) -> bool:
+    return info.name.lower().rpartition(".")[0].partition("-")[0] == DISTRIBUTION
+
+
 def _claimed_by_another() -> str | None:
     """Look for a distribution other than ours whose files would stand under one of our names."""
-    for distribution in distributions():
-        for package in _claims(distribution):
-            name = distribution.name or "a distribution without a name"
-            if _same_name(name, DISTRIBUTION):
-                break
+    for info in filterfalse(_is_ours, _installed()):
+        for package in _claims(info):
+            said = _text(info, "METADATA") or _text(info, "PKG-INFO")
+            fields = dict(reversed(re.findall(r"(?m)^(Name|Version): *(\S+)", said)))
+            name = fields.get("Name", "a distribution without a name")
             return (
                 f"the package name '{package}' also belongs to the installed distribution {name} "
-                f"{distribution.version}: install Assent in an environment of its own, or remove {name}"
+                f"{fields.get('Version')}: install Assent in an environment of its own, or remove {name}"
             )
     return None
 
 
-def _same_name(one: str, other: str) -> bool:
-    """Compare two distribution names as installers do."""
-    return re.sub(r"[-_.]+", "-", one).lower() == re.sub(r"[-_.]+", "-", other).lower()
-
-
-def _claims(distribution: Distribution) -> list[str]:
+def _claims(info: Traversable) -> list[str]:
     """Our names among the top-level names of a distribution, from its own list of files."""
-    said = (distribution.read_text("top_level.txt") or "").split()
-    files = distribution.read_text("RECORD") or distribution.read_text("installed-files.txt") or ""
+    said = _text(info, "top_level.txt").split()
+    files = _text(info, "RECORD") or _text(info, "installed-files.txt")
     return [package for package in PACKAGES if package in said] + _TOP_LEVEL.findall(f"\n{files}")
 
 
@@ -71,7 +100,7 @@ def _not_from_home(home: Path) -> str | None:
 
 def _not_installed_here(home: Path) -> str | None:
     """Look whether the distribution called assent is this very code, and the only one."""
-    ours = tuple(distributions(name=DISTRIBUTION))
+    ours = tuple(filter(_is_ours, _installed()))
     if not ours:
         return f"Assent in {home} runs without being installed: use the environment that `make env` creates"
     for place in map(_place, ours):
@@ -80,12 +109,12 @@ def _not_installed_here(home: Path) -> str | None:
     return None
 
 
-def _place(distribution: Distribution) -> Path:
+def _place(info: Traversable) -> Path:
     """Where a distribution's packages are loaded from; an editable one names it in direct_url.json."""
     try:
-        direct = json.loads(distribution.read_text("direct_url.json") or "{}")
+        direct = json.loads(_text(info, "direct_url.json") or "{}")
         if direct.get("dir_info", {}).get("editable"):
             return Path(unquote(urlsplit(direct["url"]).path)).resolve()
     except (ValueError, KeyError, AttributeError):
         pass
-    return Path(str(distribution.locate_file(""))).resolve()
+    return Path(str(info)).parent.resolve()

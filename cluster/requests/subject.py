@@ -19,6 +19,7 @@ from cluster.letters.kinds import (
     SignedLetter,
     SignerPart,
 )
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import SignedIntent, read_intent
 from cluster.requests.offers import Offers, read_offers
 from cluster.wallets.routes import Route
@@ -51,14 +52,6 @@ _INPUTS_WITH_OUTSIDERS, _MOST_SIGNATURES = 250, 4_000
 
 _MOST_WAYS_KEPT = 4
 """Of so many quorums of a tree the signing tasks are kept: for each there may be many."""
-
-
-class BadRequest(Exception):
-    """A request that cannot be understood, with a stable code and one sentence for people."""
-
-    def __init__(self, code: str, text: str) -> None:
-        super().__init__(text)
-        self.code = code
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,8 @@ from worlds.world import World
 
 from cluster.letters.codec import BadLetter, decode, encode, header_of, open_letter, seal_letter
 from cluster.letters.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedLetter
-from cluster.requests.subject import BadRequest, Subject, describe
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, describe
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 

@@ -37,8 +37,9 @@ from cluster.machine.step import Now
 from cluster.node.owner_words import Answer, ClockConfirmed
 from cluster.records.chain import NO_WALLET
 from cluster.records.journal import ComplaintKept, read
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import sign_intent
-from cluster.requests.subject import BadRequest, Subject, describe, request_number
+from cluster.requests.subject import Subject, describe, request_number
 from cluster.roster.roster import ClientEntry, Roster
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -18,7 +18,8 @@ from cluster.holdings.payments import ASKED_FOR_S, TRIP_S, Begun, State, leaf_of
 from cluster.holdings.states import OnChain
 from cluster.letters.kinds import NO_ID, Request
 from cluster.process.device_line import now
-from cluster.requests.subject import BadRequest, Subject, read_once
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, read_once
 from policy.profile.spend_words import describe
 from taproot.choose import Draft
 

@@ -10,7 +10,7 @@ from worlds.world import World
 from cluster.cli.psbt import _inspected, _lines, _quorum
 from cluster.cli.wallet_list import _line
 from cluster.errors import UsageError
-from cluster.owner.facts import wallet_facts
+from cluster.owner.wallet_facts import wallet_facts
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.wallet import Wallet
 from taproot import Network, PsbtFacts, strip

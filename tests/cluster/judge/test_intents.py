@@ -14,8 +14,9 @@ from cluster.letters.codec import BadLetter, Mouth, open_inner, seal_letter
 from cluster.letters.kinds import Decision, Kind, Request, SignedLetter
 from cluster.machine.step import Now
 from cluster.node.owner_words import ClockConfirmed
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import read_intent, sign_intent
-from cluster.requests.subject import BadRequest, describe, understand
+from cluster.requests.subject import describe, understand
 from taproot import Payment
 
 OTHER = b"\x00\x14" + b"\x42" * 20

@@ -10,6 +10,7 @@ import pytest
 EDGE = "cluster.cli.run, cluster.process.serving"
 NODE = f"{EDGE}_node, cluster.node.node, cluster.owner.node_desk, cluster.judge.policy_judge"
 COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.owner.coordinator_desk"
+WALLETS = "cluster.process.ownership, cluster.cli.wallet_list, cluster.cli.book, cluster.owner.wallet_facts"
 NOBODY = {"asyncio", "cryptography", "http.client", "ssl"}
 
 
@@ -17,7 +18,10 @@ NOBODY = {"asyncio", "cryptography", "http.client", "ssl"}
     ("modules", "unused"),
     [
         ("cluster.cli.wallet_list", NOBODY | {"btclib", "ecc", "frost", "zmq"}),
-        ("cluster.cli.book", NOBODY | {"btclib", "ecc", "zmq"}),
+        (
+            WALLETS,
+            NOBODY | {"btclib", "ecc", "zmq", "importlib.metadata", "cluster.state_store", "policy.judging"},
+        ),
         (NODE, NOBODY | {"cluster.coordinator", "cluster.devices"}),
         (COORDINATOR, NOBODY | {"cluster.node", "cluster.peers", "cluster.judge", "cluster.devices"}),
     ],

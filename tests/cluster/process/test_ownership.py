@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -71,6 +72,26 @@ def test_stranger_behind_us_on_the_path_is_named(tmp_path: Path, file: str) -> N
 
 def test_stranger_known_only_by_its_top_level_file_is_named(tmp_path: Path) -> None:
     assert "'frost'" in ask(stranger(tmp_path, "foxsec", (), top_level="frost\n"))
+
+
+def test_stranger_in_an_archive_is_named(tmp_path: Path) -> None:
+    site = stranger(tmp_path / "site", "foxsec", ("frost/__init__.py",))
+    assert "foxsec 1.0" in ask(Path(shutil.make_archive(str(tmp_path / "packed"), "zip", site)))
+
+
+@pytest.mark.parametrize(("entry", "info"), [("site", "foxsec.egg-info"), ("foxsec-1.0.egg", "EGG-INFO")])
+def test_stranger_of_an_older_installer_is_named(tmp_path: Path, entry: str, info: str) -> None:
+    folder = tmp_path / entry / info
+    folder.mkdir(parents=True)
+    (folder / "PKG-INFO").write_text("Name: foxsec\nVersion: 1.0\n\nName: other\n", encoding="utf-8")
+    (folder / "top_level.txt").write_text("frost\n", encoding="utf-8")
+    assert "distribution foxsec 1.0" in ask(folder.parent)
+
+
+def test_what_is_no_distribution_on_the_path_is_passed_over(tmp_path: Path) -> None:
+    (tmp_path / "lone.egg-info").write_bytes(b"\xff")
+    (tmp_path / "empty-1.dist-info").mkdir()
+    assert ask(tmp_path, tmp_path / "lone.egg-info", tmp_path / "gone") == "None"
 
 
 def test_a_deeper_file_of_that_name_is_no_claim(tmp_path: Path) -> None:

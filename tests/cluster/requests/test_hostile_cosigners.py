@@ -17,8 +17,9 @@ from cluster.letters.kinds import KINDS, Cosigned, Decision, Kind, Request, Sign
 from cluster.records.journal import ComplaintKept, FinalKept, read
 from cluster.requests import shelf as requests
 from cluster.requests import subject as subjects
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import with_parts
-from cluster.requests.subject import BadRequest, check_parts, describe
+from cluster.requests.subject import check_parts, describe
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.wallet import Wallet
 from taproot import (

@@ -15,7 +15,8 @@ from cluster.evidence.proof import Evidence, NotProven, prove
 from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
 from cluster.letters.kinds import HeldParts, Kind, SignedLetter, SignerPart
 from cluster.node.owner_words import Answer
-from cluster.requests.subject import BadRequest, Subject, understand
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, understand
 from cluster.wallets.backup import backup_of
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet

@@ -35,8 +35,9 @@ from cluster.letters.kinds import (
     SignedLetter,
     Verdict,
 )
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.shelf import FAILED_WINDOW_MS
-from cluster.requests.subject import BadRequest, Signed, Subject, describe
+from cluster.requests.subject import Signed, Subject, describe
 from cluster.wallets.scheme import Signer
 from curve import Point
 from taproot import REFUSALS, Coin, OutPoint, Payment, WalletPath, build_psbt

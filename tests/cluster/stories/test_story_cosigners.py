@@ -26,8 +26,9 @@ from cluster.letters.kinds import (
     SignerPart,
 )
 from cluster.records.journal import ComplaintKept, CosigningKept, read
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import answer_in, parts_from, with_parts
-from cluster.requests.subject import BadRequest, check_parts, ended, joined
+from cluster.requests.subject import check_parts, ended, joined
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.scheme import Blame
 from cluster.wallets.wallet import Wallet

@@ -16,7 +16,8 @@ from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
 from cluster.letters.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
 from cluster.node.owner_words import Answer
 from cluster.node.vault import Vault
-from cluster.requests.subject import BadRequest, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject
 from cluster.roster.roster import ClientEntry, Roster, digest
 from cluster.wallets.scheme import KeygenTrouble
 from curve import tagged_hash

@@ -12,7 +12,8 @@ from cluster.devices.client_views import SigningView
 from cluster.letters.codec import encode
 from cluster.letters.kinds import Decision, Kind, Order, Verdict
 from cluster.node.owner_words import Answer, CopyShown, Freeze
-from cluster.requests.subject import BadRequest, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.wallet import Wallet

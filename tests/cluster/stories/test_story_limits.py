@@ -21,7 +21,8 @@ from cluster.node.owner_words import Answer, NothingToAnswer
 from cluster.records.chain import Record
 from cluster.records.journal import RequestKept
 from cluster.requests import shelf as requests
-from cluster.requests.subject import BadRequest, Subject
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
 from cluster.wallets.scheme_table import SCHEMES
 from policy.quorum import Conditions, Seat

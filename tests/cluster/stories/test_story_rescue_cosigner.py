@@ -13,8 +13,8 @@ from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
 from cluster.letters.kinds import SignedLetter
 from cluster.node.owner_words import QuarantineEnded
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import joined_in, with_parts
-from cluster.requests.subject import BadRequest
 from cluster.wallets.wallet import Wallet
 from taproot import finish, strip, write_contributions
 from taproot.cosign import Contribution

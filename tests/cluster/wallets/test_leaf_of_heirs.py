@@ -14,8 +14,8 @@ from worlds.world import World
 from cluster.cli.psbt import _finished, _spend
 from cluster.demo.regtest import RegtestChain
 from cluster.errors import ChainError, NoQuorum, UsageError
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import prepared
-from cluster.requests.subject import BadRequest
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.wallet import Wallet
