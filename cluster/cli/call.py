@@ -6,12 +6,12 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+from msgspec import Struct
 
 from cluster.cli.output import Output
 from cluster.errors import StateError, UsageError, WrongPassphrase
@@ -30,8 +30,7 @@ MAX_PASSPHRASE_BYTES = 4096
 TRIES = 3
 
 
-@dataclass(frozen=True, slots=True)
-class PassphraseSource:
+class PassphraseSource(Struct, frozen=True):
     """Where the passphrase comes from: a file, an inherited descriptor, or the person at the terminal."""
 
     file: Path | None = None
@@ -83,8 +82,7 @@ def _read_descriptor(descriptor: int) -> bytes:
     raise UsageError(f"--passphrase-fd {descriptor}: more than {MAX_PASSPHRASE_BYTES} bytes")
 
 
-@dataclass(frozen=True, slots=True)
-class Call:
+class Call(Struct, frozen=True):
     """One call of one command."""
 
     output: Output

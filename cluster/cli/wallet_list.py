@@ -7,7 +7,6 @@ from collections.abc import Sequence
 import click
 from msgspec.structs import replace
 
-from cluster.cli.asking import ask
 from cluster.cli.call import Call, common
 from cluster.owner.answers import NodeWallet, WalletShown
 from cluster.process.config import read_config
@@ -31,6 +30,8 @@ def wallets(call: Call) -> None:
 
 def wallets_of(place: DataDir) -> Sequence[WalletShown]:
     """The wallets of a running node or coordinator."""
+    from cluster.cli.asking import ask
+
     if read_config(place).role == "node":
         return ask(place, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
     return ask(place, {"do": "wallets"}, dict[str, list[WalletShown]])["wallets"]

@@ -12,8 +12,8 @@ passphrase for an honest owner; against an attacker only the tag counts.
 from __future__ import annotations
 
 import unicodedata
-from dataclasses import dataclass
 
+from msgspec import Struct
 from nacl.bindings import (
     crypto_aead_xchacha20poly1305_ietf_decrypt,
     crypto_aead_xchacha20poly1305_ietf_encrypt,
@@ -54,8 +54,7 @@ _HEADER = len(_MAGIC) + 1 + _PURPOSE_BYTES + 4 + 4 + SALT_BYTES + NONCE_BYTES
 _OVERHEAD = _HEADER + _TAG_BYTES + _CHECKSUM_BYTES
 
 
-@dataclass(frozen=True, slots=True)
-class KdfCost:
+class KdfCost(Struct, frozen=True):
     """What one guess of the passphrase costs: Argon2id memory in KiB, and passes over it."""
 
     memory_kib: int

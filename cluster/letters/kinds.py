@@ -7,7 +7,6 @@ Nothing here decides anything: `cluster.letters.codec` checks form and signature
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 
 from msgspec import Struct
@@ -244,8 +243,7 @@ Body = (
 """Any body."""
 
 
-@dataclass(frozen=True, slots=True)
-class KindRule:
+class KindRule(Struct, frozen=True):
     """One row of the table: the body's type, the cap in bytes, who sends it to whom, and two sentences."""
 
     body: type[Body]

@@ -4,8 +4,6 @@ Assent is an application in an environment of its own, and its packages have pla
 which other distributions use too. If one of them were installed beside us, `import policy` could load a
 stranger's rules. The command asks `ownership_fault` before anything else, and refuses to run on an answer.
 This finds mistakes and careless installs; it cannot stop someone who can already write into the environment.
-
-Every command asks, so the installers' files are read here: to import `importlib.metadata` takes a tenth of a short one.
 """
 
 from __future__ import annotations

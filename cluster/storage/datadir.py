@@ -95,11 +95,6 @@ class DataDir:
         return self.path / "config.yaml"
 
     @property
-    def policy_file(self) -> Path:
-        """The owner's proposed policy; the one in force is a record."""
-        return self.path / "policy.yaml"
-
-    @property
     def headers_file(self) -> Path:
         """The chain of Bitcoin's headers; it can always be had again."""
         return self.path / "headers.sqlite3"

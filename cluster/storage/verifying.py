@@ -5,8 +5,9 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from cluster.errors import StateError
 from cluster.records.chain import GENESIS, Head, Record, record_hash
@@ -17,8 +18,7 @@ Row = tuple[int, bytes, str, bytes, bytes, bytes]
 """Height, wallet id, kind, body, and the hashes before and with it."""
 
 
-@dataclass(frozen=True, slots=True)
-class Snapshot:
+class Snapshot(Struct, frozen=True):
     """Where the newest snapshot is, and the records before it that a start reads; 0 and none where there is none."""
 
     height: int = 0

@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from difflib import get_close_matches
+
+from msgspec import Struct
 
 from policy.profile.wording import shown
 
@@ -27,8 +28,7 @@ class ProfileError(ValueError):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Scalar:
+class Scalar(Struct, frozen=True):
     """One value: a text, a whole number, true or false, or null."""
 
     line: int
@@ -36,8 +36,7 @@ class Scalar:
     value: str | int | bool | None
 
 
-@dataclass(frozen=True, slots=True)
-class Sequence:
+class Sequence(Struct, frozen=True):
     """A list of nodes."""
 
     line: int
@@ -45,8 +44,7 @@ class Sequence:
     items: tuple[Node, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """One key of a mapping, the line it stands on, and what it holds."""
 
     key: str
@@ -54,8 +52,7 @@ class Entry:
     node: Node
 
 
-@dataclass(frozen=True, slots=True)
-class Mapping:
+class Mapping(Struct, frozen=True):
     """Keys and what they hold, in the order of the file; no key twice."""
 
     line: int
