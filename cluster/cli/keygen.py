@@ -178,7 +178,7 @@ def make_wallet(
         if earlier is not None:
             view = KeygenView(earlier.charter, earlier.request)
             if earlier.expires_at_ms <= now().wall_ms:
-                view.state = "asked-before"  # its letter is too old to be said again: ask what became of it
+                view.state = Told.ASKED_BEFORE  # its letter is too old to be said again
             line.client.keygen[subject] = view
         else:
             line.say(line.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1])

@@ -15,7 +15,7 @@ from cluster.cli.joining.awaited import awaited
 from cluster.cli.quarantine import head_lines
 from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
-from cluster.letters.states import Stage
+from cluster.letters.states import ChangeState, Stage, StoreState
 from cluster.machine.clocks_apart import apart_words
 from cluster.owner.answers import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.owner.facts import is_drill_due
@@ -180,7 +180,9 @@ def _lines(facts: NodeStatus) -> list[str]:
     if not facts.policies:
         rows.append("  NO POLICY in force: everything is refused (assent policy set FILE)")
     rows.append(f"  waiting for you: {facts.pending} (assent pending)")
-    open_ = sum(change.state in {"pending", "consented"} for change in facts.policy_changes)
+    open_ = sum(
+        change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
+    )
     rows += [f"  looser policies that wait: {open_} (assent policy changes)"] if open_ else []
     rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
@@ -222,7 +224,7 @@ def _store_state(store: StoreShown) -> str:
     lag = f"{store.behind} records behind" if store.behind else "holds everything"
     if store.trouble:
         return f"UNREACHABLE, {lag}: {store.trouble}"
-    return "is being looked at" if store.state == "looking" else lag
+    return "is being looked at" if store.state == StoreState.LOOKING else lag
 
 
 def _drill_lines(passed_ms: int | None) -> list[str]:

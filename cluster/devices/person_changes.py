@@ -23,6 +23,7 @@ from cluster.letters.kinds import (
     StatusQuery,
 )
 from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
+from cluster.letters.states import ChangeState
 from cluster.machine.turn import Turn
 from cluster.records.changes import ChangeAnswered
 from cluster.requests.approvals import PERSON_LIFE_MS, check_cluster, open_carried
@@ -59,8 +60,7 @@ class ChangeView:
     @property
     def state(self) -> str:
         """In one word: how it ended, what this person said, or that it is pending."""
-        said = {None: "pending", True: "consented", False: "cancelled"}
-        return self.ended or said[self.answered]
+        return self.ended or ChangeState.after(self.answered)
 
     @property
     def heard(self) -> bool:

@@ -1,4 +1,4 @@
-"""The words for how far a request or a wallet is, as one machine says them to another and to its owner.
+"""The words for how far something is, as one machine says them to another and to its owner.
 
 Letters and answers hold them as plain text, so that a word of a later release does not make a letter unreadable.
 """
@@ -9,9 +9,10 @@ from enum import StrEnum
 
 
 class Told(StrEnum):
-    """The states of a `Status` on which a device acts; `UNSENT` is the device's own word until one comes."""
+    """The states of a `Status` on which a device acts; the first two are its own until one comes."""
 
     UNSENT = "unsent"
+    ASKED_BEFORE = "asked-before"
     RUNNING = "running"
     OPEN = "open"
     COSIGNING = "cosigning"
@@ -36,3 +37,28 @@ class Stage(StrEnum):
     COMPLETE = "complete"
     DECLINED = "declined"
     FAILED = "failed"
+
+
+class ChangeState(StrEnum):
+    """How a change of a policy stands: with an owner or a person who must agree, or how it ended at its node."""
+
+    PENDING = "pending"
+    CONSENTED = "consented"
+    CANCELLED = "cancelled"
+    IN_FORCE = "in-force"
+    REPLACED = "replaced"
+    OVERTAKEN = "overtaken"
+    UNREADABLE = "unreadable"
+
+    @classmethod
+    def after(cls, answer: bool | None) -> ChangeState:
+        """How it stands after a yes, a no, or no answer yet."""
+        return {None: cls.PENDING, True: cls.CONSENTED, False: cls.CANCELLED}[answer]
+
+
+class StoreState(StrEnum):
+    """How a node's state store stands."""
+
+    LOOKING = "looking"
+    FOLLOWING = "following"
+    HALTED = "halted"

@@ -14,6 +14,7 @@ from cluster.judge.profiles import Texts
 from cluster.letters.codec import BadLetter, Letter, stored_letter
 from cluster.letters.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
 from cluster.letters.offline import TRIP_MS
+from cluster.letters.states import ChangeState
 from cluster.machine.step import Notice, Question
 from cluster.machine.turn import Turn
 from cluster.records.chain import NO_WALLET, Body
@@ -49,8 +50,7 @@ class Heard:
     @property
     def state(self) -> str:
         """In one word: how it ended, what this owner said, or that it is pending."""
-        said = {None: "pending", True: "consented", False: "cancelled"}
-        return self.ended or ("replaced" if self.replaced else said[self.answered])
+        return self.ended or (ChangeState.REPLACED if self.replaced else ChangeState.after(self.answered))
 
     @property
     def over(self) -> bool:

@@ -17,6 +17,7 @@ from cluster.letters.codec import BadLetter, Letter
 from cluster.letters.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
 from cluster.letters.offline import TRIP_MS
 from cluster.letters.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
+from cluster.letters.states import ChangeState
 from cluster.machine.turn import Turn
 from cluster.records.chain import Body
 from cluster.records.changes import (
@@ -179,7 +180,7 @@ class Changes:
         now_ms = self._judge.budget_time(turn.now)
         self._check_proposal(texts, wallet_id, now_ms)
         if wallet_id in self.pending:
-            self._end(self.pending[wallet_id], "replaced", self._me, turn)
+            self._end(self.pending[wallet_id], ChangeState.REPLACED, self._me, turn)
         lists = profiles.lists_of(texts)
         make: Callable[..., ChangeProposed] = ChangeProposed
         if lists:
@@ -221,7 +222,7 @@ class Changes:
         pending = self.find(change_id)
         if pending is None:
             raise ValueError("no change of that id is pending here")
-        self._end(pending, "cancelled", self._me, turn)
+        self._end(pending, ChangeState.CANCELLED, self._me, turn)
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
         """The owner confirmed the clock, which gained so much by it: no cooldown gets shorter by that."""
@@ -270,7 +271,7 @@ class Changes:
                 pending.terms.wallet_id,
             )
         if not consent.yes:
-            self._end(pending, "cancelled", consent.who, turn)
+            self._end(pending, ChangeState.CANCELLED, consent.who, turn)
             return
         if (
             self._roster.person(consent.who) is not None
@@ -332,9 +333,9 @@ class Changes:
         except ValueError:
             means = NO_ID
         if means != pending.terms.digest:  # another version of this program reads it otherwise
-            self._end(pending, "unreadable", self._me, turn)
+            self._end(pending, ChangeState.UNREADABLE, self._me, turn)
             return
-        self._end(pending, "in-force", NO_ID, turn)
+        self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
         self._adopt(pending.texts, pending.terms.wallet_id, turn)
         self._end_overtaken(turn)
 
@@ -350,9 +351,9 @@ class Changes:
         for wallet_id, pending in list(self.pending.items()):
             now = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
             if (pending.terms.base_digest, pending.terms.version) != now:
-                self._end(pending, "overtaken", self._me, turn)
+                self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
 
-    def _end(self, pending: Pending, code: str, by: bytes, turn: Turn) -> None:
+    def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
         terms = pending.terms
         turn.note(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
         how = PolicyEnded(terms.id, code, by)

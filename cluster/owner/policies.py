@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import Texts, Weighing, texts_of
 from cluster.letters.kinds import NO_ID
+from cluster.letters.states import ChangeState
 from cluster.node.heard_changes import Heard
 from cluster.node.node import Node
 from cluster.node.own_changes import Pending
@@ -162,7 +163,9 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     except ValueError as error:  # another version of this program wrote it
         diff, lines = None, [f"its text no longer loads here: {error}"]
     return replace(
-        change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state="pending"),
+        change_facts(
+            terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=ChangeState.PENDING
+        ),
         own=True,
         lines=lines,
         missing_consents=list(standing.missing),

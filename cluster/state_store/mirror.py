@@ -14,6 +14,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 from cluster.errors import ClusterError, StateError
+from cluster.letters.states import StoreState
 from cluster.records.chain import Head, Record
 from cluster.state_store.batches import Position
 from cluster.state_store.feed import Chain, Feed
@@ -46,7 +47,7 @@ class _State:
     """What the thread last had to say: one value, replaced whole, so that the loop reads it without a lock."""
 
     confirmed: Mark
-    phase: str = "looking"
+    phase: StoreState = StoreState.LOOKING
     trouble: str = ""
     trouble_ms: int = 0
     finding: Finding | None = None
@@ -281,7 +282,7 @@ class Mirror:
 
     def _confirm(self, position: Position) -> None:
         mark = Mark(position.head_version, position.end)
-        self._state = _State(mark, "following")
+        self._state = _State(mark, StoreState.FOLLOWING)
         if mark.known:
             try:
                 self._marks.write(mark)
@@ -301,4 +302,4 @@ class Mirror:
             self._looked.set()
 
     def _halt(self, finding: Finding) -> None:
-        self._state = replace(self._state, phase="halted", finding=finding)
+        self._state = replace(self._state, phase=StoreState.HALTED, finding=finding)

@@ -15,6 +15,7 @@ from cluster.cli.people import LOOK_S, as_person, find_shown
 from cluster.cli.policy.shown import change_shown, confirm
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from cluster.letters.states import ChangeState
 from cluster.owner.matters import (
     ChangeShown,
 )
@@ -80,7 +81,7 @@ def _answered(call: Call, view: ChangeView, node: str, *, yes: bool) -> None:
             f"{node} has not said that it has it: the coordinator carries it on while it runs, or give the same "
             "command again"
         )
-    if view.ended and view.ended != ("in-force" if yes else "cancelled"):
+    if view.ended and view.ended != (ChangeState.IN_FORCE if yes else ChangeState.CANCELLED):
         raise StateError(f"too late: the change is {view.ended}")
 
 
