@@ -49,7 +49,10 @@ def _inside(entry: Path) -> Iterator[Traversable]:
         return entry.iterdir()
     import zipfile
 
-    return zipfile.Path(entry).iterdir() if zipfile.is_zipfile(entry) else iter(())
+    try:
+        return zipfile.Path(entry).iterdir()
+    except zipfile.BadZipFile:
+        return iter(())
 
 
 def _text(info: Traversable, name: str) -> str:
@@ -70,6 +73,8 @@ def _claimed_by_another() -> str | None:
             said = _text(info, "METADATA") or _text(info, "PKG-INFO")
             fields = dict(reversed(re.findall(r"(?m)^(Name|Version): *(\S+)", said)))
             name = fields.get("Name", "a distribution without a name")
+            if name.lower() == DISTRIBUTION:
+                break  # what an installer left under another name when it was stopped
             return (
                 f"the package name '{package}' also belongs to the installed distribution {name} "
                 f"{fields.get('Version')}: install Assent in an environment of its own, or remove {name}"

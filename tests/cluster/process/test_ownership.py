@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -91,7 +92,17 @@ def test_stranger_of_an_older_installer_is_named(tmp_path: Path, entry: str, inf
 def test_what_is_no_distribution_on_the_path_is_passed_over(tmp_path: Path) -> None:
     (tmp_path / "lone.egg-info").write_bytes(b"\xff")
     (tmp_path / "empty-1.dist-info").mkdir()
-    assert ask(tmp_path, tmp_path / "lone.egg-info", tmp_path / "gone") == "None"
+    packed = tmp_path / "damaged.zip"
+    with zipfile.ZipFile(packed, "w") as archive:
+        archive.writestr("a", "b")
+    packed.write_bytes(packed.read_bytes().replace(b"PK\x01\x02", b"none"))
+    assert ask(tmp_path, tmp_path / "lone.egg-info", packed, tmp_path / "gone") == "None"
+
+
+def test_what_a_stopped_upgrade_left_of_us_is_no_stranger(tmp_path: Path) -> None:
+    stranger(tmp_path, "assent", ("policy/__init__.py",))
+    (tmp_path / "assent-1.0.dist-info").rename(tmp_path / "~ssent-1.0.dist-info")
+    assert ask(tmp_path) == "None"
 
 
 def test_a_deeper_file_of_that_name_is_no_claim(tmp_path: Path) -> None:
