@@ -21,6 +21,7 @@ from cluster.letters.kinds import (
     HeldParts,
     HeldRequest,
     HeldWallet,
+    HeldWalletId,
     HeldWord,
     Hello,
     Kind,
@@ -63,6 +64,7 @@ class RebuildingDesk:
         self._lists: dict[bytes, HeldList] = {}
         self._said: dict[bytes, tuple[SignedLetter, int]] = {}
         self._asked: dict[bytes, _Asked] = {}
+        self._overdue: dict[bytes, list[bytes]] = {}
 
     def receive(self, letter: Letter, turn: Turn) -> None:
         """Handle one such letter from a node; raises BadLetter when it proves nothing."""
@@ -90,11 +92,14 @@ class RebuildingDesk:
         self._ask(turn)
 
     def remind(self, node: bytes, hello: Hello, turn: Turn) -> None:
-        """A node says what it holds only once: where that or a wallet was lost on the way, it is to say it anew."""
+        """A node says what it holds only once; its Hello shows whether that, or a wallet, was lost on the way."""
         complete = [one.wallet_id for one in hello.wallets if one.stage == Stage.COMPLETE]
-        is_lost = any(self._wallets.lacks(one) and one not in self._asked for one in complete)
-        if is_lost or (complete and node not in self._lists):
+        if complete and node not in self._said:
             turn.tell(Kind.HELD_ASK, node, HeldAsk((), ()))
+        held = self._lists.get(node, HeldList((), ()))
+        lost = [HeldWalletId(one, 0, 0) for one in complete if self._wallets.lacks(one)]
+        if lost and not any(self._wallets.lacks(one.wallet_id) for one in held.wallets):
+            self._lists[node] = HeldList(tuple(lost), held.requests)
 
     def vouch(self, question: Letter, turn: Turn) -> None:
         """Pass on to a client what each node signed of used addresses just now, or have it say that for the next time.
@@ -115,15 +120,20 @@ class RebuildingDesk:
         for thing, node in late.items():
             self._forget(node, thing)
             del self._asked[thing]
+            self._overdue[node] = [*self._overdue.get(node, ()), thing][-ASKED_AT_ONCE:]
         self._ask(turn)
         return now_ms + REPEAT_MS if self._asked else None
 
     def _was_asked(self, thing: bytes, letter: Letter) -> None:
-        asked = self._asked.get(thing)
-        if asked is None or asked.node != letter.header.sender:
+        """One answer is taken for each question, also a late one: a slow line may bring no other."""
+        node, asked = letter.header.sender, self._asked.get(thing)
+        if asked is not None and asked.node == node:
+            del self._asked[thing]
+        elif thing in self._overdue.get(node, ()):
+            self._overdue[node].remove(thing)
+        else:
             raise BadLetter("held-unasked", "nobody asked this node for it")
-        del self._asked[thing]
-        self._forget(letter.header.sender, thing)
+        self._forget(node, thing)
 
     def _forget(self, node: bytes, thing: bytes) -> None:
         """This node is not asked for it again, unless it names it once more."""

@@ -35,7 +35,7 @@ from cluster.letters.kinds import (
     SignerPart,
 )
 from cluster.machine.turn import Turn
-from cluster.node.owner_words import Answer
+from cluster.node.owner_words import AddressesUsed, Answer
 from cluster.node.rebuilding import GIVE_EVERY_MS, OFFER_EVERY_MS
 from cluster.requests.subject import check_parts
 from cluster.roster.roster import digest
@@ -441,7 +441,7 @@ def test_a_false_part_of_a_session_is_never_put_together_with_the_others(
     check_parts(job.subject, job.parts)
 
 
-@pytest.mark.parametrize("lost", [Kind.HELD_LIST, Kind.HELD_ASK, Kind.HELD_WALLET])
+@pytest.mark.parametrize("lost", [Kind.HELD_ASK, Kind.HELD_WALLET])
 def test_what_nodes_give_back_is_asked_for_again_when_it_was_lost_on_the_way(lost: Kind) -> None:
     world = World()
     wallet = world.make_wallet()
@@ -452,6 +452,36 @@ def test_what_nodes_give_back_is_asked_for_again_when_it_was_lost_on_the_way(los
     world.hook = lambda envelope: [envelope]
     view = world.request(wallet, payment(wallet))
     assert world.run(lambda: view.final is not None, ms=30_000)
+
+
+def test_where_lists_were_lost_the_wallet_is_asked_for_by_its_id_and_the_lists_anew() -> None:
+    """A node of release 1 does not say its list anew, and the wallet must come all the same."""
+    world = World()
+    wallet = world.make_wallet()
+    for name in world.node_names:
+        world.answer(name, AddressesUsed(wallet.wallet_id, 500, 0))
+    world.hook = lambda envelope: [] if envelope.kind is Kind.HELD_LIST else [envelope]
+    lose(world)
+    assert world.run(lambda: wallet.wallet_id in world.coordinator.keygen.kept.wallets, ms=30_000)
+    wallets = world.coordinator.keygen.kept.wallets
+    assert wallets[wallet.wallet_id].next_receive == 0
+    world.hook = lambda envelope: [envelope]
+    assert world.run(lambda: wallets[wallet.wallet_id].next_receive == 500, ms=30_000)
+
+
+def test_a_wallet_comes_back_over_a_line_that_is_slower_than_the_coordinator_waits() -> None:
+    world = World()
+    wallet = world.make_wallet()
+
+    def slow(envelope: Envelope) -> list[Envelope]:
+        envelope.delay_ms = 20_000 if envelope.sender in world.node_names else 5
+        return [envelope]
+
+    world.hook = slow
+    lose(world)
+    assert world.run(lambda: wallet.wallet_id in world.coordinator.keygen.kept.wallets, ms=60_000)
+    world.run(ms=60_000)
+    assert not codes(world)
 
 
 def test_a_coordinator_that_lacks_nothing_asks_for_nothing() -> None:
