@@ -4,8 +4,9 @@ The Tweak Context of BIP 445, which is the KeyAgg Context of BIP 327: both signi
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from functools import lru_cache
+
+from msgspec import Struct
 
 from curve.point import Point
 from curve.scalar import Scalar
@@ -16,16 +17,14 @@ _ZERO = Scalar(0)
 _MOST_KEPT = 2048
 
 
-@dataclass(frozen=True, slots=True)
-class Tweak:
+class Tweak(Struct, frozen=True):
     """32 bytes to add to a key: in x-only mode (Taproot, BIP 341) or plain mode (BIP 32)."""
 
     tweak: bytes
     is_xonly: bool
 
 
-@dataclass(frozen=True, slots=True)
-class TweakContext:
+class TweakContext(Struct, frozen=True):
     """A public key after some tweaks: `Q`, the accumulated sign `gacc` and the accumulated tweak `tacc`."""
 
     Q: Point

@@ -7,7 +7,7 @@ participant.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from curve import Point, Scalar
 from frost.dkg_errors import (
@@ -20,8 +20,7 @@ from frost.keys import MAX_PARTICIPANTS
 from frost.vss import VSSCommitment, chunks, read_points, read_scalars, write_points, write_scalars
 
 
-@dataclass(frozen=True, slots=True)
-class ParticipantMsg1:
+class ParticipantMsg1(Struct, frozen=True):
     """A participant's commitment, proof of possession, encryption nonce and encrypted shares."""
 
     com: VSSCommitment
@@ -52,8 +51,7 @@ class ParticipantMsg1:
         return self.com.to_bytes() + self.pop + self.pubnonce + write_scalars(self.enc_shares)
 
 
-@dataclass(frozen=True, slots=True)
-class CoordinatorMsg1:
+class CoordinatorMsg1(Struct, frozen=True):
     """What the coordinator makes of the first messages; the same for all participants."""
 
     coms_to_secrets: tuple[Point, ...]
@@ -98,8 +96,7 @@ class CoordinatorMsg1:
         )
 
 
-@dataclass(frozen=True, slots=True)
-class CoordinatorInvestigationMsg:
+class CoordinatorInvestigationMsg(Struct, frozen=True):
     """What one participant needs to find out who sent it a bad share. Holds nothing confidential."""
 
     enc_partial_secshares: tuple[Scalar, ...]
@@ -125,8 +122,7 @@ class CoordinatorInvestigationMsg:
         return write_scalars(self.enc_partial_secshares) + write_points(self.partial_pubshares)
 
 
-@dataclass(frozen=True, slots=True)
-class Transcript:
+class Transcript(Struct, frozen=True):
     """What all participants must agree on, and sign: the recovery data without the signatures."""
 
     t: int

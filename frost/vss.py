@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from curve import Point, Scalar, SecretScalar, tagged_hash
 
@@ -87,8 +88,7 @@ class VSS:
         return "VSS(…)"
 
 
-@dataclass(frozen=True, slots=True)
-class VSSCommitment:
+class VSSCommitment(Struct, frozen=True):
     """The public commitment to a polynomial: t points.
 
     Infinity is allowed, so that no participant can make the sum of valid commitments an invalid one.

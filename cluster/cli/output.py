@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import sys
-import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
@@ -58,6 +57,8 @@ def report_error(output: Output, error: ClusterError) -> int:
 
 def report_bug(output: Output, error: BaseException, *, debug: bool) -> int:
     """Print what should not have happened: one line, the traceback only on demand; exit code 1."""
+    import traceback
+
     place = traceback.extract_tb(error.__traceback__)[-1:]
     where = "".join(f" in {frame.name} ({frame.filename}:{frame.lineno})" for frame in place)
     # The text of an unexpected exception may hold anything, so only its type is shown.

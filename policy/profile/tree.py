@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from difflib import get_close_matches
 
 from msgspec import Struct
 
@@ -82,6 +81,8 @@ def kind_of(node: Node) -> str:
 
 def nearest(word: str, known: Iterable[str]) -> str:
     """A hint such as "; did you mean `fee`?", or the known words when none is near."""
+    from difflib import get_close_matches
+
     words = sorted(known)
     close = get_close_matches(word[:64], words, n=1)
     if close:
