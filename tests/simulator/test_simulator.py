@@ -81,7 +81,7 @@ BROKEN = {
     "nobody compares": (HeadDesk, "_compare", lambda *_: None, "was not noticed"),
     "quarantine holds nothing": (HeadDesk, "held", lambda *_: None, "signed in quarantine"),
     "budgets stay": (HeadDesk, "_exhaust", lambda *_: None, "with its old budgets"),
-    "nodes give nothing back": (HoldingDesk, "_tell_list", lambda *_: None, "was not signed"),
+    "nodes give nothing back": (HoldingDesk, "_tell_wallet", lambda *_: None, "was not signed"),
     "every peer looks like two": (Lives, "_fork", _always_two_lives, "which did nothing"),
     "nobody is echoed": (BeatDesk, "_echo", lambda *_: b"", "does not hear"),
 }
