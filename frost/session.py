@@ -9,7 +9,7 @@ names. The cluster runs one pair per input; what depends only on the signer set 
                        ── psig ──────▶        .add … .aggregate ──▶ signature
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from curve import Point, Scalar, Tweak, TweakContext, schnorr_verify, tweaked_key
 from frost.errors import InvalidContributionError, ProtocolError, SessionStateError
@@ -147,16 +147,25 @@ class CoordinatorSession:
 
     @classmethod
     def open(
-        cls, signers: SignerSet, *, tweaks: Sequence[Tweak], msg: bytes, pubnonces: Mapping[int, bytes]
+        cls,
+        signers: SignerSet,
+        *,
+        tweaks: Sequence[Tweak],
+        msg: bytes,
+        pubnonces: Mapping[int, bytes],
+        read: Callable[[bytes, int], tuple[Point, Point]] = read_pubnonce,
     ) -> "CoordinatorSession":
         """Start with the chosen signers and exactly one public nonce from each, by id.
+
+        Args:
+            read: does what `read_pubnonce` does; for a caller that has parsed the nonces as they came.
 
         Raises:
             InvalidContributionError: a pubnonce is invalid (names its signer; choose another set without it).
             ValueError: the nonces do not match the set, or a tweak is out of range.
         """
         _check_nonces(signers, pubnonces)
-        points = {i: read_pubnonce(pubnonces[i], i) for i in signers.ids}
+        points = {i: read(pubnonces[i], i) for i in signers.ids}
         return cls(signers, tweaked_key(signers.thresh_pk, tuple(tweaks)), msg, points)
 
     @property

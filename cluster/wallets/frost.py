@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import FROST_SCHEME, Charter
@@ -207,6 +208,19 @@ class FrostGathering:
         return coordinator_investigate_for(self._messages, self._params, participant)
 
 
+@lru_cache(maxsize=4096)
+def _points(pubnonce: bytes) -> tuple[Point, Point]:
+    """A public nonce is parsed as it comes, and needed again to add up; only valid ones are kept."""
+    return read_pubnonce(pubnonce, 0)
+
+
+def _read_once(pubnonce: bytes, signer_id: int) -> tuple[Point, Point]:
+    try:
+        return _points(pubnonce)
+    except InvalidContributionError:
+        raise InvalidContributionError("pubnonce", culprits=(signer_id,)) from None
+
+
 class FrostGroup:
     """A threshold key for sessions; `ids` says which FROST participant each signer is."""
 
@@ -225,7 +239,7 @@ class FrostGroup:
         """Two points each; their sum is nobody's business here."""
         try:
             for pubnonce in pubnonces:
-                read_pubnonce(pubnonce, 0)
+                _points(pubnonce)
         except ProtocolError:
             return False
         return True
@@ -261,7 +275,7 @@ class FrostGroup:
             pubnonces = {self._ids[signer.participant]: signer.pubnonces[i] for signer in signers}
             try:
                 yield CoordinatorSession.open(
-                    chosen, tweaks=task.tweaks, msg=task.sighash, pubnonces=pubnonces
+                    chosen, tweaks=task.tweaks, msg=task.sighash, pubnonces=pubnonces, read=_read_once
                 )
             except InvalidContributionError as error:
                 raise self._blame(error) from None

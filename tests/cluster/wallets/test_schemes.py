@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 import pytest
+from worlds.misdeeds import unknown_nonce
 from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import World
@@ -256,3 +257,16 @@ def test_the_recovery_data_of_a_musig2_wallet_is_its_descriptor_to_the_letter(
     for wrong in (b"", data[:-1], data + b"\n", wallet.public.descriptor(origin=False).encode()):
         with pytest.raises(KeygenTrouble, match="recovery-data"):
             read_wallet(wallet.charter, wrong, {})
+
+
+@pytest.mark.parametrize("liar", [1, 2])
+def test_a_frost_nonce_that_is_no_point_names_its_signer_also_after_it_was_looked_at(liar: int) -> None:
+    world = World()
+    wallet = world.make_wallet()
+    psbt, group = payment(wallet), wallet.routes[""].group
+    tasks = signing_tasks(psbt, read_spend(psbt, wallet.public), wallet.public, None)
+    given = {1: unknown_nonce(world), 2: unknown_nonce(world), liar: b"\x02" + b"\xff" * 65}
+    assert [group.takes_nonces((given[i],)) for i in (1, 2)] == [liar != 1, liar != 2]
+    with pytest.raises(Blame) as blame:
+        group.check([Signer(i, (given[i],)) for i in (1, 2)], {}, tasks)
+    assert blame.value.culprits == (liar,)
