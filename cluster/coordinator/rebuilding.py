@@ -118,6 +118,9 @@ class RebuildingDesk:
         now_ms = turn.now.monotonic_ms
         late = {thing: one.node for thing, one in self._asked.items() if one.until_ms <= now_ms}
         for thing, node in late.items():
+            if any(one.wallet_id == thing for one in self._lists[node].wallets):
+                # Its next Hello names the wallet again, so all others come first.
+                self._lists[node] = self._lists.pop(node)
             self._forget(node, thing)
             del self._asked[thing]
             self._overdue[node] = [*self._overdue.get(node, ()), thing][-ASKED_AT_ONCE:]

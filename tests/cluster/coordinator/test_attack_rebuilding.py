@@ -484,6 +484,14 @@ def test_a_wallet_comes_back_over_a_line_that_is_slower_than_the_coordinator_wai
     assert not codes(world)
 
 
+def test_two_nodes_that_name_a_wallet_and_never_give_it_do_not_stand_before_the_third() -> None:
+    world = World()
+    wallet = world.make_wallet()
+    world.hook = lambda one: [] if one.kind is Kind.HELD_WALLET and one.sender != "node2" else [one]
+    lose(world)
+    assert world.run(lambda: wallet.wallet_id in world.coordinator.keygen.kept.wallets, ms=60_000)
+
+
 def test_a_coordinator_that_lacks_nothing_asks_for_nothing() -> None:
     world, kinds = World(), set()
     world.make_wallet()
