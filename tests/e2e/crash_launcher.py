@@ -62,7 +62,10 @@ class Crasher:
 
     def due(self, what: str, kinds: Sequence[str]) -> str:
         """Count an event that is about to happen; `before` or `after` when the end comes there, else nothing."""
-        text = self._plan.read_text() if self._plan.exists() else ""
+        try:
+            text = self._plan.read_text()
+        except FileNotFoundError:
+            text = ""
         if text != self._text:
             self._text = text
             self._counts.clear()
@@ -75,7 +78,10 @@ class Crasher:
 
     def end(self) -> NoReturn:
         """Now."""
-        self._plan.unlink()
+        try:
+            self._plan.unlink()
+        except FileNotFoundError:
+            return  # the test has called it off this very moment
         os.kill(os.getpid(), signal.SIGKILL)
         raise AssertionError("still here")
 
