@@ -14,7 +14,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from importlib.util import find_spec
-from itertools import filterfalse
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
@@ -68,13 +67,13 @@ def _is_ours(info: Traversable) -> bool:
 
 def _claimed_by_another() -> str | None:
     """Look for a distribution other than ours whose files would stand under one of our names."""
-    for info in filterfalse(_is_ours, _installed()):
+    for info in _installed():
         for package in _claims(info):
             said = _text(info, "METADATA") or _text(info, "PKG-INFO")
             fields = dict(reversed(re.findall(r"(?m)^(Name|Version): *(\S+)", said)))
             name = fields.get("Name", "a distribution without a name")
             if name.lower() == DISTRIBUTION:
-                break  # what an installer left under another name when it was stopped
+                break  # by its metadata: an installer that was stopped leaves a folder of another name
             return (
                 f"the package name '{package}' also belongs to the installed distribution {name} "
                 f"{fields.get('Version')}: install Assent in an environment of its own, or remove {name}"
