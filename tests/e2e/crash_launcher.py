@@ -21,7 +21,6 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NoReturn
 
 import msgspec
 
@@ -76,8 +75,8 @@ class Crasher:
         here = planned == what and kind in kinds and self._counts[what, kind] >= int(count)
         return moment if here else ""
 
-    def end(self) -> NoReturn:
-        """Now."""
+    def end(self) -> None:
+        """Now, unless the plan is gone."""
         try:
             self._plan.unlink()
         except FileNotFoundError:
