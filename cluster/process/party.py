@@ -154,7 +154,7 @@ class Party:
         if self.left is None:
             return
         self.lock = self.place.lock(DEVICE_PATIENCE_S)
-        self.store = Store.open(self.place.database)
+        self.store = Store.open(self.place.database, known=self.left)
         try:
             same = self.store.hash_at(self.left.height) == self.left.hash
         except ValueError:

@@ -18,7 +18,7 @@ from cluster.errors import StateError, StorageFault
 from cluster.records.chain import Head, Record, record_hash
 from cluster.storage.copying import keep_copy, remove_with_logs
 from cluster.storage.files import check_private_file, move
-from cluster.storage.verifying import Rest, Row, Snapshot, hash_at, is_itself, row_at, stream, verified
+from cluster.storage.verifying import Row, Snapshot, Verified, hash_at, is_itself, row_at, stream, verified
 from cluster.storage.witness import Witness
 
 __all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
@@ -67,24 +67,17 @@ class Store:
     unknown, every later call raises StorageFault, and the process must end and read again.
     """
 
-    __slots__ = ("_connection", "_fault", "_head", "_witness", "path", "rest", "snapshot")
+    __slots__ = ("_connection", "_fault", "_head", "_known", "_witness", "path", "rest", "snapshot")
 
-    def __init__(
-        self,
-        path: Path,
-        connection: sqlite3.Connection,
-        head: Head,
-        witness: Witness,
-        snapshot: Snapshot,
-        rest: Rest,
-    ) -> None:
+    def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
         """Use `create` or `open`. `rest` verifies what the opening left to idle time."""
-        self.snapshot = snapshot
-        self.rest = rest
+        self.snapshot = found.snapshot
+        self.rest = found.rest
+        self._known = found.known
         self._witness = witness
         self.path = path
         self._connection = connection
-        self._head = head
+        self._head = found.head
         self._fault = ""
 
     @classmethod
@@ -114,8 +107,14 @@ class Store:
         return cls.open(path)
 
     @classmethod
-    def open(cls, path: Path, *, migrations: Mapping[int, Migration] = MIGRATIONS) -> Store:
+    def open(
+        cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
+    ) -> Store:
         """Open a chain and verify what a start reads of it: all, or what stands since the newest snapshot.
+
+        Args:
+            known: where it stood when this process closed it. What leads there is verified again only before
+                a record is read, so that opening it to write takes no longer for a long chain.
 
         Raises:
             StateError: it is missing (an absent chain is never an empty one), open to others, in use, damaged,
@@ -144,15 +143,15 @@ class Store:
             raise
         try:
             seen = witness.read() if found == SCHEMA_VERSION else Head()
-            head, snapshot, rest = verified(path, connection, seen)
-            witness.write(head)
+            chain = verified(path, connection, seen, known or Head())
+            witness.write(chain.head)
         except BaseException as error:
             witness.close()
             connection.close()
             if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
                 raise _unreadable(path, error) from None
             raise
-        return cls(path, connection, head, witness, snapshot, rest)
+        return cls(path, connection, witness, chain)
 
     @property
     def head(self) -> Head:
@@ -199,14 +198,14 @@ class Store:
 
     def placed(self, first: int = 0, end: int | None = None) -> Iterator[tuple[Record, Head]]:
         """Records in order from one height up to another, each with where the chain stood with it."""
-        self._live()
+        self._readable()
         with self._reading():
             for height, wallet_id, kind, body, _, stated in stream(self._connection, first, end):
                 yield Record(kind, wallet_id, body), Head(height + 1, stated)
 
     def at(self, height: int) -> tuple[Record, Head]:
         """The record at this height, and where the chain stood with it; LookupError when there is none."""
-        self._live()
+        self._readable()
         with self._reading():
             found = row_at(self._connection, height)
             if not is_itself(found):
@@ -215,7 +214,7 @@ class Store:
 
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
         """The records of one kind about a wallet, the newest first."""
-        self._live()
+        self._readable()
         query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"
         with self._reading():
             for (height,) in self._connection.execute(query, (kind, wallet_id)):
@@ -261,6 +260,10 @@ class Store:
     def _live(self) -> None:
         if self._fault:
             raise StorageFault(f"{self.path}: no longer usable: {self._fault}")
+
+    def _readable(self) -> None:
+        self._live()
+        self._known.go_on(self.height)
 
     def _poison(self, error: BaseException) -> None:
         self._fault = f"an earlier write or read failed ({error})"

@@ -32,41 +32,55 @@ class Snapshot(Struct, frozen=True):
         return cls(height, tuple(unpacked(kept.standing)))
 
 
-def verified(path: Path, connection: sqlite3.Connection, seen: Head) -> tuple[Head, Snapshot, Rest]:
-    """The head of a chain that passes through the head `seen` before, its snapshot, and what is still to be verified.
+class Verified(Struct, frozen=True):
+    """How an opened chain stands, and which of its records have not been followed yet.
+
+    `rest` are those before the snapshot, `known` those after it that this process had followed before.
+    """
+
+    head: Head
+    snapshot: Snapshot
+    rest: Rest
+    known: Rest
+
+
+def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
+    """A chain that passes through the head `seen` before; followed from the head `known`, where that lies on it.
 
     StateError where it is damaged or altered, or does not pass.
     """
-    newest, snapshot = _newest_snapshot(connection), Snapshot()
+    newest, snapshot, before = _newest_snapshot(connection), Snapshot(), Head()
     if newest is None:
         report = connection.execute("PRAGMA quick_check(1)").fetchone()[0]
         if report != "ok":
             raise StateError(
                 f"{path}: the database is damaged; restore a copy or start anew with `assent recover`"
             )
-        head = _walk(path, connection, Head())
-        rest = Rest(path, connection, Head())
     else:
         before = Head(newest[0], newest[4])
         snapshot = _check_standing(path, connection, newest)
-        head, rest = _walk(path, connection, before), Rest(path, connection, before)
+    if known.height <= before.height or hash_at(connection, known.height) != known.hash:
+        known = before
+    head = _walk(path, connection, known)
     if hash_at(connection, seen.height) != seen.hash:
         raise StateError(
             f"{path}: {seen.height} records were here before, and this is another or older copy with {head.height}; "
             "bring the newest back with its -wal file, or start anew with `assent recover`"
         )
-    return head, snapshot, rest
+    return Verified(
+        head, snapshot, Rest(path, connection, Head(), before), Rest(path, connection, before, known)
+    )
 
 
 class Rest:
-    """Verifies the records before a snapshot, some at a time."""
+    """Verifies records that the opening passed over, some at a time."""
 
-    def __init__(self, path: Path, connection: sqlite3.Connection, upto: Head) -> None:
-        """`upto` is where the snapshot stands, which the records before it must lead to."""
+    def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, upto: Head) -> None:
+        """They must lead from `head` to `upto`."""
         self._path = path
         self._connection = connection
         self._upto = upto
-        self._head = Head()
+        self._head = head
 
     @property
     def is_done(self) -> bool:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -14,6 +16,7 @@ from cluster.process import device_line
 from cluster.process import party as parties
 from cluster.process.party import Party, opened
 from cluster.records.journal import UsedKept, note, read
+from cluster.storage import verifying
 from cluster.storage.datadir import DataDir
 
 
@@ -74,6 +77,63 @@ def test_nothing_is_written_over_the_records_of_another(place: DataDir) -> None:
             waiting.remember(UsedKept(2, 2, 0))
     with opened(place, "client") as other:
         assert used(other) == []
+
+
+def alter(place, height):
+    with closing(sqlite3.connect(place.database, isolation_level=None)) as database:
+        [trigger] = database.execute("SELECT sql FROM sqlite_master WHERE name LIKE '%changed'").fetchone()
+        database.execute("DROP TRIGGER record_is_never_changed")
+        database.execute(
+            "UPDATE record SET body = ? WHERE height = ?", (note(UsedKept(9, 9, 0)).body, height)
+        )
+        database.execute(trigger)
+
+
+def test_to_write_again_a_command_verifies_only_what_others_added(place, monkeypatch):
+    with opened(place, "client") as waiting:
+        waiting.remember(*(UsedKept(number, number, 0) for number in range(1, 500)))
+        waiting.leave()
+        with opened(place, "client") as other:
+            other.remember(UsedKept(500, 500, 0))
+            added = other.store.height - 1
+        looked_at, is_itself = [], verifying.is_itself
+        monkeypatch.setattr(verifying, "is_itself", lambda row: looked_at.append(row[0]) or is_itself(row))
+        waiting.remember(UsedKept(501, 501, 0))
+        assert looked_at == [added]
+        assert used(waiting) == list(range(1, 502))
+
+
+@pytest.mark.parametrize(
+    "reading",
+    [
+        lambda party: list(party.records),
+        lambda party: list(party.standing),
+        lambda party: party.store.at(0),
+        lambda party: list(party.store.backwards("used", bytes(32))),
+    ],
+)
+def test_what_was_altered_while_a_command_waited_is_never_read(place, reading):
+    with opened(place, "client") as waiting:
+        waiting.remember(UsedKept(1, 1, 0), UsedKept(2, 2, 0))
+        first = waiting.store.height - 2
+        waiting.leave()
+        alter(place, first)
+        waiting.enter()
+        for _ in range(2):
+            with pytest.raises(StateError, match=f"record {first} does not follow"):
+                reading(waiting)
+
+
+def test_nothing_is_written_after_an_altered_record_of_another_command(place):
+    with opened(place, "client") as waiting:
+        waiting.remember(UsedKept(1, 1, 0))
+        waiting.leave()
+        with opened(place, "client") as other:
+            other.remember(UsedKept(2, 2, 0))
+            added = other.store.height - 1
+        alter(place, added)
+        with pytest.raises(StateError, match=f"record {added} does not follow"):
+            waiting.remember(UsedKept(3, 3, 0))
 
 
 def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
