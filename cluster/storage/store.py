@@ -35,6 +35,10 @@ MAX_BODY_BYTES = 4 * 1024 * 1024
 MAX_KIND_BYTES = 64
 """The longest kind of a record."""
 
+LOG_PAGES = 64
+"""After so many pages the write-ahead log is used again from its start: syncing a file that grows costs half as much
+again, since the file system must commit its length too."""
+
 Migration = Callable[[sqlite3.Connection], None]
 """Brings a database from one schema to the next, inside a transaction that is open already."""
 
@@ -317,6 +321,7 @@ def _claim(path: Path, connection: sqlite3.Connection) -> None:
         raise StateError(
             f"{path}: this file system gives no write-ahead log; keep the data directory on a local disk"
         )
+    connection.execute(f"PRAGMA wal_autocheckpoint = {LOG_PAGES}")
     # EXCLUSIVE takes effect with the first write transaction; take it now, not with the first record.
     connection.execute("BEGIN IMMEDIATE")
     connection.execute("COMMIT")

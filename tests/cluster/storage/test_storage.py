@@ -88,6 +88,15 @@ def test_settings_are_in_force(path: Path) -> None:
             assert store._connection.execute(f"PRAGMA {pragma}").fetchone()[0] == value
 
 
+def test_the_log_is_used_again_before_it_grows_long(path):
+    with Store.create(path) as store:
+        for record in records(4 * module.LOG_PAGES):
+            store.append([record])
+        assert path.with_name(path.name + "-wal").stat().st_size < 2 * module.LOG_PAGES * 4096
+    with Store.open(path) as store:
+        assert list(store.read()) == records(4 * module.LOG_PAGES)
+
+
 def test_absent_is_not_empty(path: Path) -> None:
     assert "missing" in refused(path)
     assert not path.exists()
