@@ -5,6 +5,7 @@ are made from the same values, so that what was judged is what gets signed.
 """
 
 from enum import Enum
+from functools import cached_property
 
 from msgspec import Struct
 
@@ -152,7 +153,7 @@ class LeafFacts(Struct, frozen=True):
     keys: int
 
 
-class Spend(Struct, frozen=True):
+class Spend(Struct, frozen=True, dict=True):
     """Everything a transaction would do. All inputs are the wallet's own: others are refused on reading.
 
     `signed_vsize` is the size the signed transaction will have: exact, since each signature is 64 bytes (65 where
@@ -186,7 +187,7 @@ class Spend(Struct, frozen=True):
         """The sum of all coins spent."""
         return sum(coin.amount_sats for coin in self.inputs)
 
-    @property
+    @cached_property
     def outputs_to_others(self) -> tuple[SpendOutput, ...]:
         """The outputs that leave the wallet."""
         return tuple(output for output in self.outputs if output.path is None)
@@ -196,7 +197,7 @@ class Spend(Struct, frozen=True):
         """The outputs that the wallet itself derives, on either branch."""
         return tuple(output for output in self.outputs if output.path is not None)
 
-    @property
+    @cached_property
     def swaps(self) -> tuple[tuple[SpendOutput, Swap], ...]:
         """The outputs that are proven to pay invoices, each with its swap."""
         return tuple((output, output.swap) for output in self.outputs if output.swap is not None)
@@ -206,7 +207,7 @@ class Spend(Struct, frozen=True):
         """Whether it takes coins out of swaps, and no others."""
         return bool(self.inputs) and all(coin.refund is not None for coin in self.inputs)
 
-    @property
+    @cached_property
     def sent_sats(self) -> int:
         """What others receive. The fee comes on top."""
         return sum(output.amount_sats for output in self.outputs_to_others)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from enum import Enum
+from enum import StrEnum
 from functools import cached_property
 
 from msgspec import Struct
@@ -59,7 +59,7 @@ class Booked(Struct, frozen=True):
     under: OutPoint
 
 
-class Party(Enum):
+class Party(StrEnum):
     """What kind of party a total can be about."""
 
     WALLET = "wallet"

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cached_property
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from policy.budget.book import Book
-from policy.budget.bookings import Booking
+from policy.budget.bookings import Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
@@ -105,7 +107,7 @@ class OwnerSaid(Struct, frozen=True):
     unlocked: bool = False
 
 
-class Facts(Struct, frozen=True):
+class Facts(Struct, frozen=True, dict=True):
     """Everything about one request at this moment. None stands for a fact that has no source here.
 
     `initiator` is the client that asks, `initiator_person` the person it belongs to ("" if nobody's) with their
@@ -153,16 +155,33 @@ class Facts(Struct, frozen=True):
 
     def booking(self, now_ms: int, grant: bytes = b"") -> Booking:
         """What signing this spend costs the budgets."""
+        made = self._booking
+        return made if (now_ms, grant) == (made.at_ms, b"") else replace(made, at_ms=now_ms, grant=grant)
+
+    def usage(self, start_ms: int, scope: Scope) -> Usage:
+        """What would count from that time on if this spend were signed now; only where there are clock and book."""
+        assert self.clock is not None
+        assert self.book is not None
+        if (start_ms, scope) not in self._usages:
+            self._usages[start_ms, scope] = self.book.usage_with(self._booking, start_ms, scope)
+        return self._usages[start_ms, scope]
+
+    @cached_property
+    def _usages(self) -> dict[tuple[int, Scope], Usage]:
+        return {}
+
+    @cached_property
+    def _booking(self) -> Booking:
+        """Made once: each limit of each window asks for it."""
         spend = self.spend
         return Booking(
             self.spend_id,
-            now_ms,
+            0 if self.clock is None else self.clock.now_ms,
             self.leaving_sats,
             tuple(coin.outpoint for coin in spend.inputs),
             fee_sats=spend.fee_sats,
             payments=tuple((output.payee, output.amount_sats) for output in spend.outputs_to_others),
             initiator=self.initiator,
             height=self.height,
-            grant=grant,
             intent=b"" if self.intent is None else self.intent.id,
         )

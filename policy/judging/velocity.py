@@ -180,7 +180,7 @@ class _Look(Struct, frozen=True):
 
     def over(self, scope: Scope, whose: str, part: int) -> tuple[str, str] | None:
         """What it would come to, and whether and when there will be room; None where it stays within the part."""
-        used = self.measure.used(self.book.usage_with(self.booking, self.start_ms, scope))
+        used = self.measure.used(self.facts.usage(self.start_ms, scope))
         if used <= part:
             return None
         alone = self.measure.used(Book().usage_with(self.booking, self.booking.at_ms, scope))

@@ -313,3 +313,18 @@ def test_a_recovered_node_does_not_know_its_last_spend() -> None:
     since = old.exhausted(NOW_MS - 1).with_booking(past(7, 0, (1, 1), height=999))
     assert pace(facts(1, book=since, chain=chain(1_004)))[0].text.startswith("5 blocks passed")
     assert pace(facts(1, book=since, chain=chain(1_005))) == []
+
+
+def test_the_same_facts_answer_each_window_and_each_party_for_itself():
+    book = Book.of([past(8, 2 * DAY, (2, 400_000)), past(9, HOUR, (3, 400_000), who="other")])
+    rules = [
+        Velocity(window, count=1, per=per)
+        for window in (Rolling(HOUR // 2), DAILY, Lifetime())
+        for per in (None, *Per)
+    ]
+    alone = [said(velocity_count, rule, facts(1, book=book)) for rule in rules]
+    shared = facts(1, book=book)
+    assert [said(velocity_count, rule, shared) for rule in rules] == alone
+    assert alone[0] == []
+    assert len({tuple(texts) for texts in alone}) >= 4
+    assert said(velocity_count, rules[3], replace(shared, book=Book())) == []
