@@ -59,6 +59,8 @@ class Choice:
         subject = job.subject
         charter, quorums = subject.wallet.charter, subject.quorums
         if quorums is None:
+            if len(nodes) < subject.route.least:
+                return None
             fastest = choose([self._candidate(job, node, apart) for node in nodes], subject.route.least)
             return None if fastest is None else charter.participants(fastest)
         candidates = {charter.participant(node): self._candidate(job, node, apart) for node in nodes}

@@ -58,6 +58,7 @@ class PolicyJudge:
         """`me` is this node's identity key (32 bytes), `read` types the texts of a profile, `chain` finds records."""
         self._roster = roster
         self._me = me
+        self._roles = {node.identity: node.role for node in roster.nodes}
         self.profiles = Profiles(read, roster.network)
         self._books = Books(chain)
         self.swaps = SwapBook(chain)
@@ -347,8 +348,7 @@ class PolicyJudge:
         return left_of(grant, profile, self.wallet_facts(wallet), self.book_of(wallet.wallet_id))
 
     def _role(self, identity: bytes) -> str:
-        node = self._roster.node(identity)
-        return node.role if node is not None else ""
+        return self._roles.get(identity, "")
 
     # Books.
 

@@ -102,7 +102,9 @@ class Profiles:
 
     def place(self, wallet_id: bytes) -> bytes | None:
         """Under which id the profile for a wallet is kept: its own, the one for all, or none."""
-        return next((place for place in (wallet_id, NO_WALLET) if place in self._kept), None)
+        if wallet_id in self._kept:
+            return wallet_id
+        return NO_WALLET if NO_WALLET in self._kept else None
 
     def in_force(self, wallet_id: bytes) -> PolicyKept | None:
         """The record that holds for a wallet."""

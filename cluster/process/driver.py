@@ -14,7 +14,7 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from types import FrameType
 from typing import Protocol
@@ -237,15 +237,12 @@ class Driver:
         self._on_turn()
         arrived = self._links.receive()
         if arrived:
-            self._carry_out(self._received(arrived))
+            self._carry_out([self._receive(one) for one in arrived])
         if self._wake_at_ms is not None and self._clock().monotonic_ms >= self._wake_at_ms:
             self.do(self._machine.tick)
         if control is not None:
             control.service()
         self._flush()
-
-    def _received(self, arrived: Iterable[Arrived]) -> list[Step]:
-        return [self._receive(one) for one in arrived]
 
     def _receive(self, one: Arrived) -> Step:
         now = self._clock()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Annotated
+from typing import Annotated, TypeVar
 
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
@@ -100,6 +100,16 @@ class PersonEntry(Reachable, frozen=True):
     roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)]
 
 
+E = TypeVar("E", bound=Entry)
+
+
+def _among(entries: tuple[E, ...], identity: bytes) -> E | None:
+    for entry in entries:
+        if entry.identity == identity:
+            return entry
+    return None
+
+
 class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Who exists in one cluster, at one epoch."""
 
@@ -114,8 +124,8 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def name_of(self, identity: bytes) -> str:
         """The name that stands for an identity key; a short hex form for a stranger."""
-        names = (entry.name for entry in self.everyone if entry.identity == identity)
-        return next(names, f"stranger {identity.hex()[:8]}")
+        entry = _among(self.everyone, identity)
+        return f"stranger {identity.hex()[:8]}" if entry is None else entry.name
 
     @property
     def everyone(self) -> tuple[Entry, ...]:
@@ -129,15 +139,15 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def node(self, identity: bytes) -> NodeEntry | None:
         """The node with this identity key, if there is one."""
-        return next((entry for entry in self.nodes if entry.identity == identity), None)
+        return _among(self.nodes, identity)
 
     def client(self, identity: bytes) -> ClientEntry | None:
         """The client with this identity key, if there is one."""
-        return next((entry for entry in self.clients if entry.identity == identity), None)
+        return _among(self.clients, identity)
 
     def person(self, identity: bytes) -> PersonEntry | None:
         """The person with this identity key, if there is one."""
-        return next((entry for entry in self.people if entry.identity == identity), None)
+        return _among(self.people, identity)
 
     def person_of(self, client: bytes) -> PersonEntry | None:
         """The person whose device a client (identity key) is; None for nobody's."""
@@ -147,7 +157,7 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def coordinator(self, identity: bytes) -> CoordinatorEntry | None:
         """The coordinator with this identity key, if there is one."""
-        return next((entry for entry in self.coordinators if entry.identity == identity), None)
+        return _among(self.coordinators, identity)
 
     def role_of(self, identity: bytes) -> str:
         """`node`, `coordinator`, `client`, `person`, or `` for a stranger: whose letters it may send."""

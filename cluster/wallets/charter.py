@@ -116,7 +116,10 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def participant(self, identity: bytes) -> int | None:
         """The participant index of a member; None for anybody else."""
-        return next((i for i, member in enumerate(self.members) if member.identity == identity), None)
+        for index, member in enumerate(self.members):
+            if member.identity == identity:
+                return index
+        return None
 
     def participants(self, identities: Iterable[bytes]) -> frozenset[int]:
         """The participant indexes of those who are members."""
