@@ -215,7 +215,10 @@ SOME_SIGNING_OF_THE_COORDINATOR = {
 @pytest.mark.parametrize("scheme", SCHEMES)
 @pytest.mark.parametrize("away", ["offline", *([""] if FULL else [])], ids=["two", "three"][: 1 + FULL])
 def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
-    """One request for each moment; with one node away, whoever was killed must itself come back and sign."""
+    """One request for each moment; with one node away, whoever was killed must itself come back and sign.
+
+    With all three there, one of the last signers dies: they alone are asked at first.
+    """
     cluster.anchor("home")
     done = cluster.keygen("w", 2)
     cluster.await_wallet("w", done.need()["descriptor"])
@@ -232,16 +235,38 @@ def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
         ]
     for place, (name, moment) in enumerate(plans):
         started = time.monotonic()
-        sign(cluster, "w", str(place), (name, moment))
         if away:
-            deadline = time.monotonic() + 20  # the last record may come after the client has gone
-            while cluster.plan(name).exists() and time.monotonic() < deadline:
-                time.sleep(0.02)
-        reached = not cluster.disarm(name)
-        time.sleep(0.1)
-        cluster.revive()
-        print(f"{name}: {moment}{'' if reached else ' (never came)'}: {time.monotonic() - started:.1f} s")
-        assert reached or not away, f"{name}: {moment} never came"
+            reached = dies_signing(cluster, str(place), name, moment)
+        else:  # after a stumble all are asked, and the two quickest sign
+            labels = (f"{place}-{turn}" for turn in range(4))
+            reached = any(dies_signing(cluster, one, asked(cluster, name, one), moment) for one in labels)
+        print(f"{name}: {moment}: {time.monotonic() - started:.1f} s")
+        assert reached, f"{name}: {moment} never came"
+
+
+def asked(cluster, name, label):
+    """The coordinator, or in place of a node one that has just signed."""
+    if name == COORDINATOR:
+        return name
+
+    def signed(node):
+        return sum("signed" in event.get("record", ()) for event in cluster.events(node))
+
+    before = {node: signed(node) for node in cluster.nodes}
+    sign(cluster, "w", f"before-{label}")
+    return next(node for node in cluster.nodes if signed(node) > before[node])
+
+
+def dies_signing(cluster, label, name, moment):
+    """Whether the moment came; the payment is signed either way, and then everybody runs again."""
+    sign(cluster, "w", label, (name, moment))
+    deadline = time.monotonic() + 20  # the last record may come after the client has gone
+    while cluster.plan(name).exists() and time.monotonic() < deadline:
+        time.sleep(0.02)
+    reached = not cluster.disarm(name)
+    time.sleep(0.1)
+    cluster.revive()
+    return reached
 
 
 BESIDES = {
