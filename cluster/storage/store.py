@@ -267,7 +267,11 @@ class Store:
 
     def _readable(self) -> None:
         self._live()
-        self._known.go_on(self.height)
+        try:
+            self._known.go_on(self.height)
+        except StateError as error:
+            self._poison(error)
+            raise
 
     def _poison(self, error: BaseException) -> None:
         self._fault = f"an earlier write or read failed ({error})"

@@ -158,7 +158,7 @@ def hash_at(connection: sqlite3.Connection, height: int) -> bytes:
     if height == 0:
         return GENESIS
     found = connection.execute("SELECT hash FROM record WHERE height = ?", (height - 1,)).fetchone()
-    return b"" if found is None else bytes(found[0])
+    return found[0] if found is not None and type(found[0]) is bytes else b""  # damage may put anything there
 
 
 def row_at(connection: sqlite3.Connection, height: int) -> Row:

@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.cli.commands import run
-from cluster.errors import StateError
-from cluster.process import device_line
+from cluster.errors import StateError, StorageFault
+from cluster.process import device_line, device_snapshots
 from cluster.process import party as parties
 from cluster.process.party import Party, opened
 from cluster.records.journal import UsedKept, note, read
@@ -79,13 +79,12 @@ def test_nothing_is_written_over_the_records_of_another(place: DataDir) -> None:
         assert used(other) == []
 
 
-def alter(place, height):
+def alter(place, height, column="body", value=b"other"):
     with closing(sqlite3.connect(place.database, isolation_level=None)) as database:
         [trigger] = database.execute("SELECT sql FROM sqlite_master WHERE name LIKE '%changed'").fetchone()
         database.execute("DROP TRIGGER record_is_never_changed")
-        database.execute(
-            "UPDATE record SET body = ? WHERE height = ?", (note(UsedKept(9, 9, 0)).body, height)
-        )
+        database.execute("PRAGMA ignore_check_constraints = ON")
+        database.execute(f"UPDATE record SET {column} = ? WHERE height = ?", (value, height))
         database.execute(trigger)
 
 
@@ -119,9 +118,26 @@ def test_what_was_altered_while_a_command_waited_is_never_read(place, reading):
         waiting.leave()
         alter(place, first)
         waiting.enter()
-        for _ in range(2):
-            with pytest.raises(StateError, match=f"record {first} does not follow"):
-                reading(waiting)
+        with pytest.raises(StateError, match=f"record {first} does not follow"):
+            reading(waiting)
+        with pytest.raises(StorageFault):
+            reading(waiting)
+        with pytest.raises(StorageFault):
+            waiting.remember(UsedKept(3, 3, 0))
+
+
+@pytest.mark.parametrize("damage", ["text", -1])
+def test_a_hash_that_is_none_is_damage_like_any_other(place, monkeypatch, damage):
+    monkeypatch.setattr(device_snapshots, "EVERY", 1)  # with a snapshot SQLite is not asked to check its file
+    with opened(place, "client") as waiting:
+        waiting.remember(UsedKept(1, 1, 0))
+        waiting.leave()
+        monkeypatch.undo()
+        waiting.remember(UsedKept(2, 2, 0))
+        assert waiting.store.snapshot.height
+        alter(place, waiting.left.height - 1, "hash", damage)
+        with pytest.raises(StateError, match="does not follow"):
+            waiting.enter()
 
 
 def test_nothing_is_written_after_an_altered_record_of_another_command(place):

@@ -286,7 +286,7 @@ def test_a_lost_log_is_noticed(path: Path, harm: str) -> None:
     # What `kill -9` leaves: committed records that are only in the -wal file.
     Store.create(path).close()
     writer = subprocess.Popen(
-        [sys.executable, "-c", WRITER, str(path)],
+        [sys.executable, "-c", WRITER, str(path), "once"],
         stdout=subprocess.PIPE,
         cwd=ROOT,
         env={"PYTHONPATH": str(ROOT)},
@@ -424,7 +424,7 @@ def test_a_closed_store_is_not_used(path: Path) -> None:
 
 
 WRITER = """
-import sys
+import signal, sys
 from pathlib import Path
 from cluster.records.chain import Record
 from cluster.storage.store import Store
@@ -433,6 +433,8 @@ with Store.open(Path(sys.argv[1])) as store:
         first = store.height
         store.append([Record("k", b"w" * 32, str(i).encode() * 50) for i in range(first, first + 3)])
         print(store.height, flush=True)
+        if "once" in sys.argv:
+            signal.pause()
 """
 
 
