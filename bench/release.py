@@ -17,7 +17,8 @@ from statistics import median
 from bench.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
-TURNS = 15
+TURNS = 45
+"""One turn's ratio is off by a tenth on a shared machine, and the median of 15 still by 5 %."""
 
 ROWS = (
     ("1 input: CPU of all processes, ms", "sign 1 1 30", "cpu_ms"),
