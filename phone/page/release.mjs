@@ -6,18 +6,23 @@ export async function installed(newer) {
   const registration = await workers.register("sw.js", { updateViaCache: "none" });
   if (!workers.controller) await first(registration);
   navigator.storage?.persist?.();
+  // A browser may hold a new worker back for minutes, with its release whole and checked: then that one is asked.
+  const asked = (message) => answerOf(registration.waiting ?? workers.controller, message);
   const look = async () => {
     const { served, newest } = await asked({});
     newer(served === newest ? undefined : { hash: newest, take: () => asked({ take: newest }).then(() => location.reload()) });
   };
+  const watch = () => registration.installing?.addEventListener("statechange", () => registration.waiting && look());
   workers.addEventListener("controllerchange", look);
+  registration.addEventListener("updatefound", watch);
+  watch();
   look();
 }
 
-const asked = (message) => new Promise((resolve) => {
+const answerOf = (worker, message) => new Promise((resolve) => {
   const { port1, port2 } = new MessageChannel();
   port1.onmessage = ({ data }) => resolve(data);
-  navigator.serviceWorker.controller.postMessage(message, [port2]);
+  worker.postMessage(message, [port2]);
 });
 
 // The very first time. A page that was opened while the release was still being fetched is not given to it, and is

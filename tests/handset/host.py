@@ -27,8 +27,8 @@ class Host(ThreadingHTTPServer):
     def verify_request(self, *_) -> bool:
         return not self.is_off
 
-    def another_release(self, name: str, old: str, new: str) -> str:
-        """Change one file, and list it as a build would; the new release."""
+    def another_release(self, name: str, old: str, new: str, *, held_back: bool = False) -> str:
+        """Change one file, and list it as a build would; the new release. A worker `held_back` does not take over."""
         data = (self.folder / name).read_text().replace(old, new).encode()
         (self.folder / name).write_bytes(data)
         listed = json.loads((self.folder / "files.json").read_text())
@@ -38,7 +38,8 @@ class Host(ThreadingHTTPServer):
         beside = (
             self.folder / "sw.new"
         )  # a browser may look at any time, and would take half a file for a worker
-        beside.write_text((self.folder / "sw.js").read_text().replace(before, self.release))
+        worker = (self.folder / "sw.js").read_text().replace(before, self.release)
+        beside.write_text(worker.replace("await skipWaiting();", "") if held_back else worker)
         beside.replace(self.folder / "sw.js")
         return self.release
 

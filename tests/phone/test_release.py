@@ -26,10 +26,13 @@ def test_a_release_with_one_altered_byte_does_not_start(browser, host):
         assert phone.run("indexedDB.databases()") == []
 
 
-def test_a_new_release_waits_for_a_yes_also_when_the_app_was_closed(browser, host):
+@pytest.mark.parametrize("held_back", [False, True])
+def test_a_new_release_waits_for_a_yes_also_when_the_app_was_closed(browser, host, held_back):
     with closing(browser.phone(host.url)) as phone:
         phone.sees("Make this phone a signer")
-        release = host.another_release("views/join.mjs", "Make this phone a signer", "Another release")
+        release = host.another_release(
+            "views/join.mjs", "Make this phone a signer", "Another release", held_back=held_back
+        )
         assert phone.run(OFFERED) == release
         phone.go(host.url)
         phone.sees("Make this phone a signer")
