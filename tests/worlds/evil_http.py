@@ -6,11 +6,12 @@ import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from http.client import parse_headers
 
 
 @contextmanager
 def evil_http(answer: Callable[[socket.socket], None]) -> Iterator[str]:
-    """`answer` is given each connection once its request's header has come; it is closed afterwards."""
+    """`answer` is given each connection once its request has come; it is closed afterwards, which else would reset it."""
     stop = threading.Event()
 
     def serve(listener: socket.socket) -> None:
@@ -19,12 +20,9 @@ def evil_http(answer: Callable[[socket.socket], None]) -> Iterator[str]:
                 line, _ = listener.accept()
                 with line, suppress(OSError):
                     line.settimeout(5)
-                    request = b""
-                    while b"\r\n\r\n" not in request:
-                        piece = line.recv(65536)
-                        if not piece:
-                            break
-                        request += piece
+                    with line.makefile("rb") as request:
+                        request.readline()
+                        request.read(int(parse_headers(request).get("content-length", 0)))
                     answer(line)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
