@@ -17,8 +17,8 @@ from statistics import median
 from bench.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
-TURNS = 45
-"""One turn's ratio is off by a tenth on a shared machine, and the median of 15 still by 5 %."""
+PAIRS, TURNS = 6, 8
+"""So many pairs of clusters take so many turns: two clusters of one program may differ by 8 % as long as they live."""
 
 ROWS = (
     ("1 input: CPU of all processes, ms", "sign 1 1 30", "cpu_ms"),
@@ -57,23 +57,33 @@ def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
     return json.loads(rival.stdout.readline())
 
 
-def tables() -> Iterator[Table]:
-    """One row a figure."""
-    commit, seen = os.environ.get("ASSENT_BENCH_AGAINST", "b1f5fbc"), {}
+def one_pair(trees: tuple[Path, Path]) -> dict[str, list[list[dict[str, float]]]]:
+    """For each load, the figures of two new clusters in each turn; the first two turns only warm them."""
+    seen = {}
     with ExitStack() as stack:
-        rivals = [stack.enter_context(begun(tree)) for tree in (checked_out(commit), ROOT)]
+        rivals = [stack.enter_context(begun(tree)) for tree in trees]
         for load in dict.fromkeys(load for _, load, _ in ROWS):
             print(f"  {load}", file=sys.stderr, flush=True)
             seen[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
     if any(rival.returncode for rival in rivals):
         raise RuntimeError("a cluster did not end well")
+    return seen
+
+
+def tables() -> Iterator[Table]:
+    """One row a figure."""
+    commit = os.environ.get("ASSENT_BENCH_AGAINST", "b1f5fbc")
+    trees = (checked_out(commit), ROOT)
+    lives = [one_pair(trees) for _ in range(PAIRS)]
     rows = []
     for name, load, key in ROWS:
-        pairs = [(then[key], today[key]) for then, today in seen[load]]
-        rows.append((name, *map(median, zip(*pairs, strict=True)), median(new / old for old, new in pairs)))
+        turns = [(then[key], today[key]) for seen in lives for then, today in seen[load]]
+        each = [median(today[key] / then[key] for then, today in seen[load]) for seen in lives]
+        ratio = median(new / old for old, new in turns)
+        rows.append((name, *map(median, zip(*turns, strict=True)), ratio, min(each), max(each)))
     yield Table(
         name="release",
-        title=f"A whole 2-of-3 cluster against {commit} (medians of {TURNS} turns)",
-        columns=("figure", "then", "today", "ratio"),
+        title=f"A whole 2-of-3 cluster against {commit} (medians of {PAIRS} pairs of clusters, {TURNS} turns each)",
+        columns=("figure", "then", "today", "ratio", "lowest pair", "highest pair"),
         rows=tuple(rows),
     )
