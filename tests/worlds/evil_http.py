@@ -11,7 +11,7 @@ from http.client import parse_headers
 
 @contextmanager
 def evil_http(answer: Callable[[socket.socket], None]) -> Iterator[str]:
-    """`answer` is given each connection once its request has come; it is closed afterwards, which else would reset it."""
+    """`answer` is given each connection once its whole request is read; it is closed afterwards."""
     stop = threading.Event()
 
     def serve(listener: socket.socket) -> None:
