@@ -29,6 +29,7 @@ from nacl.bindings import crypto_sign, crypto_sign_open, crypto_sign_seed_keypai
 
 from bench.crypto import Rivals
 from bench.observed import Commits, Sizes
+from cluster.storage.store import LOG_PAGES
 from cluster.transport.profile import DEALER_OPTIONS, ROUTER_OPTIONS
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -171,6 +172,7 @@ class Ledger:
         self._database = sqlite3.connect(path, isolation_level=None)
         self._database.execute("PRAGMA journal_mode=WAL")
         self._database.execute("PRAGMA synchronous=FULL")
+        self._database.execute(f"PRAGMA wal_autocheckpoint={LOG_PAGES}")
         self._database.execute("CREATE TABLE record (height INTEGER PRIMARY KEY, body BLOB)")
 
     def run(self, count: int, *, shared_by: int = 1) -> list[float]:
