@@ -29,6 +29,8 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 PASS = ("--passphrase-file", "pass")
+CLOSED = str(2**31 - 1)
+"""A descriptor that no process has open, however many tests it has run."""
 
 
 def init(name: str, role: str = "node", *more: str) -> int:
@@ -147,7 +149,11 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
         (["init", "--role", "node", "--name", "c", "--policy", "missing.yaml"], 3, "missing.yaml"),
         (["init", "--role", "node", "--name", "c"], 2, "--passphrase-file"),
         (["init", "--role", "node", "--name", "c", "--passphrase-file", "none"], 3, "none"),
-        (["init", "--role", "node", "--name", "c", "--passphrase-fd", "977"], 2, "--passphrase-fd 977"),
+        (
+            ["init", "--role", "node", "--name", "c", "--passphrase-fd", CLOSED],
+            2,
+            f"--passphrase-fd {CLOSED}",
+        ),
         (["init", "--role", "client", "--name", "c", "--anchor", "/a/b"], 2, "--role node"),
         (["init", "--role", "node", "--name", "c", "--anchor", "a/b"], 2, "the full path"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"], 2, "the full path"),
