@@ -156,6 +156,7 @@ class Simulated(Cluster):
         self.crashed: Counter[str] = Counter()
         self.commits: dict[str, list[int]] = {}
         self.left: list[Path] = []
+        self._archives: list[Archive] = []
         self.anchors = {name: self.new_anchor(name) for name in sorted(shape.anchored)}
         for anchor in self.anchors.values():
             anchor.create()
@@ -203,7 +204,10 @@ class Simulated(Cluster):
 
     def chain(self, name: str) -> Chain:
         disk = self.seats[name].disk
-        return Archive(disk.store) if isinstance(disk, Disk) else super().chain(name)
+        if not isinstance(disk, Disk):
+            return super().chain(name)
+        self._archives.append(Archive(disk.store))
+        return self._archives[-1]
 
     def _reopen(self, name: str) -> None:
         seat, path = self.seats[name], self.database(name)
@@ -261,6 +265,8 @@ class Simulated(Cluster):
             assert isinstance(disk, Disk)
             disk.store.close()
             self.transcripts[name].close()
+        while self._archives:
+            self._archives.pop().close()
 
     # Clocks.
 
