@@ -74,7 +74,7 @@ class Store:
     __slots__ = ("_connection", "_fault", "_head", "_known", "_witness", "path", "rest", "snapshot")
 
     def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
-        """Use `create` or `open`. `rest` verifies what the opening left to idle time."""
+        """Use `create` or `open`. `self.rest` verifies what the opening left to idle time."""
         self.snapshot = found.snapshot
         self.rest = found.rest
         self._known = found.known
