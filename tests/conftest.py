@@ -20,6 +20,8 @@ from worlds.ports import free_port
 
 from cluster.roster.roster import WORDS_MEMORY_BYTES
 
+pytest_plugins = ["worlds.skipped"]
+
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
 LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses"}

@@ -1,8 +1,12 @@
-"""A participant that is no node: it holds one key, reads PSBTs, commits first and signs last."""
+"""What comes from outside the project: real chain data, and a cosigner that is no node."""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
 
 from cluster.letters.kinds import SignerPart
 from cluster.requests.subject import Subject
@@ -21,9 +25,27 @@ from taproot import (
     write_contributions,
 )
 
+CHAIN_DATA = Path(
+    os.environ.get("ASSENT_OUTSIDE_DATA")
+    or Path(__file__).resolve().parents[3] / "shared" / "outside" / "data"
+)
+
+
+def outside_data(name: str) -> Path:
+    """Return the path of a file of real chain data, or skip the calling test or module if it is missing."""
+    path = CHAIN_DATA / name
+    if not path.is_file():
+        pytest.skip(
+            f"needs real chain data: {path} is missing (ASSENT_OUTSIDE_DATA)", allow_module_level=True
+        )
+    return path
+
 
 class Outsiderly:
-    """One such participant, from a label; after a restart (another `life`) it gives other nonces."""
+    """A participant that holds one key, reads PSBTs, commits first and signs last.
+
+    It is made from a label. After a restart (another `life`) it gives other nonces.
+    """
 
     def __init__(self, name: str, life: int = 0) -> None:
         self.name = name
