@@ -1,0 +1,198 @@
+"""Parse a block from an untrusted peer, and verify its transactions against its header.
+
+This is not block validation: scripts, fees and signature operations are left to the proof of work. btclib checks more
+of a block, takes over ten times as long, and accepts a block whose witnesses were all removed.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from hashlib import sha256
+
+from chain.source import Seen
+from taproot import OutPoint
+
+_HEADER_BYTES = 80
+_MERKLE_ROOT = slice(36, 68)
+_MAX_BLOCK_WEIGHT = 4_000_000
+_MAX_SATS = 21_000_000 * 100_000_000
+_MIN_TRANSACTION_BYTES, _MIN_INPUT_BYTES, _MIN_OUTPUT_BYTES = 60, 41, 9
+_NULL_OUTPOINT = OutPoint(bytes(32), 0xFFFFFFFF)
+_COMMITMENT_PREFIX = bytes.fromhex("6a24aa21a9ed")
+_LONG_SIZES = {0xFD: (2, 0xFD), 0xFE: (4, 1 << 16), 0xFF: (8, 1 << 32)}
+"""The first byte of a compact size, with the number of bytes that follow it and the least value they may hold."""
+
+# Each also reads the first byte of the script's length.
+_read_input = struct.Struct("<32sIB").unpack_from
+_read_output = struct.Struct("<QB").unpack_from
+
+
+def transactions(block: bytes, block_hash: bytes) -> tuple[Seen, ...]:
+    """Return the transactions of the block with this hash (in display order), with their witnesses.
+
+    Raises:
+        ValueError: The bytes are not exactly that block, or the block is malformed.
+    """
+    if _hash256(block[:_HEADER_BYTES])[::-1] != block_hash:
+        raise ValueError("not the block that was requested")
+    if len(block) > _MAX_BLOCK_WEIGHT:
+        raise ValueError(f"the block has {len(block)} bytes; the limit is {_MAX_BLOCK_WEIGHT}")
+    parsed, stripped_bytes = _parse_transactions(block)
+    if (weight := 3 * stripped_bytes + len(block)) > _MAX_BLOCK_WEIGHT:
+        raise ValueError(f"the block has a weight of {weight}; the limit is {_MAX_BLOCK_WEIGHT}")
+    # This also stops a peer that passes inner nodes of the merkle tree off as 64-byte transactions, or the reverse:
+    # the null outpoint of the coinbase would have to be part of a hash. A mined 64-byte transaction is valid.
+    if not parsed or not parsed[0].minted or any(tx.minted for tx in parsed[1:]):
+        raise ValueError("the block must have exactly one coinbase, as its first transaction")
+    txids = [tx.txid for tx in parsed]
+    # Repeating the last transactions can leave the merkle root unchanged (CVE-2012-2459).
+    if len(set(txids)) != len(txids):
+        raise ValueError("the block has a duplicate transaction")
+    if _merkle_root(txids) != block[_MERKLE_ROOT]:
+        raise ValueError("the transactions do not match the merkle root of the block")
+    _check_witness_commitment(parsed)
+    return tuple(parsed)
+
+
+def _parse_transactions(block: bytes) -> tuple[list[Seen], int]:
+    """Return the transactions, and the size of the block without witnesses."""
+    try:
+        count, at = _read_count(block, _HEADER_BYTES, _MIN_TRANSACTION_BYTES)
+        parsed, stripped_bytes = [], at
+        for _ in range(count):
+            tx, size = _parse_transaction(block, at)
+            parsed.append(tx)
+            stripped_bytes += size
+            at += len(tx.raw)
+    except (IndexError, struct.error):
+        raise ValueError("the block is truncated") from None
+    if at != len(block):
+        raise ValueError(f"the block has {len(block) - at} trailing bytes")
+    return parsed, stripped_bytes
+
+
+def _parse_transaction(block: bytes, start: int) -> tuple[Seen, int]:
+    """Return the transaction at this offset and its size without witnesses, after Core's `CheckTransaction`."""
+    has_witness = block[start + 4] == 0 and block[start + 5] == 1
+    inputs_at = start + (6 if has_witness else 4)
+    spends, outputs_at = _parse_inputs(block, inputs_at)
+    pays, witnesses_at = _parse_outputs(block, outputs_at)
+    end = 4 + (_skip_witnesses(block, witnesses_at, len(spends)) if has_witness else witnesses_at)
+    if end > len(block):
+        raise ValueError("the block is truncated")
+    raw = block[start:end]
+    stripped = raw[:4] + block[inputs_at:witnesses_at] + raw[-4:] if has_witness else raw
+    is_coinbase = _NULL_OUTPOINT in spends
+    if is_coinbase and (len(spends) > 1 or not 2 <= block[inputs_at + 37] <= 100):
+        raise ValueError("a coinbase must have one input, with a script of 2 to 100 bytes")
+    vsize = (3 * len(stripped) + len(raw) + 3) // 4
+    return Seen(_hash256(stripped), raw, spends, pays, vsize, is_coinbase), len(stripped)
+
+
+def _parse_inputs(block: bytes, at: int) -> tuple[tuple[OutPoint, ...], int]:
+    count, at = _read_count(block, at, _MIN_INPUT_BYTES)
+    if not count:
+        raise ValueError("a transaction has no inputs")
+    spends = []
+    for _ in range(count):
+        txid, vout, size = _read_input(block, at)
+        at += 37
+        if size >= 0xFD:
+            size, at = _read_count(block, at - 1)
+        at += size + 4
+        spends.append(OutPoint(txid, vout))
+    if count > 1 and len(set(spends)) != count:
+        raise ValueError("a transaction spends the same output twice")
+    return tuple(spends), at
+
+
+def _parse_outputs(block: bytes, at: int) -> tuple[tuple[tuple[bytes, int], ...], int]:
+    count, at = _read_count(block, at, _MIN_OUTPUT_BYTES)
+    if not count:
+        raise ValueError("a transaction has no outputs")
+    pays, total_sats = [], 0
+    for _ in range(count):
+        sats, size = _read_output(block, at)  # unsigned, so a negative amount is too large
+        at += 9
+        if size >= 0xFD:
+            size, at = _read_count(block, at - 1)
+        pays.append((block[at : at + size], sats))
+        total_sats += sats
+        at += size
+    if total_sats > _MAX_SATS:
+        raise ValueError("a transaction has an amount out of range")
+    return tuple(pays), at
+
+
+def _skip_witnesses(block: bytes, start: int, inputs: int) -> int:
+    at = start
+    for _ in range(inputs):
+        items, at = _read_count(block, at)
+        for _ in range(items):
+            size = block[at]
+            at += 1
+            if size >= 0xFD:
+                size, at = _read_count(block, at - 1)
+            at += size
+    if at == start + inputs:
+        raise ValueError("a transaction has a witness marker but no witness")
+    return at
+
+
+def _read_count(block: bytes, at: int, item_bytes: int = 1) -> tuple[int, int]:
+    """Return the compact size at this offset and the offset after it. Its items have at least `item_bytes` each."""
+    count = block[at]
+    if count < 0xFD:
+        return count, at + 1
+    width, least = _LONG_SIZES[count]
+    end = at + 1 + width
+    count = int.from_bytes(block[at + 1 : end], "little")
+    if end + count * item_bytes > len(block):
+        raise ValueError("the block is truncated: a count exceeds the bytes that follow it")
+    if count < least:
+        raise ValueError("the block has a non-canonical compact size")
+    return count, end
+
+
+def _check_witness_commitment(parsed: Sequence[Seen]) -> None:
+    """Apply BIP 141. The merkle root covers the commitment, so a peer cannot drop it along with the witnesses."""
+    coinbase = parsed[0]
+    commitments = [
+        script[6:38]
+        for script, _ in coinbase.pays
+        if len(script) >= 38 and script.startswith(_COMMITMENT_PREFIX)
+    ]
+    if not commitments:
+        if any(_has_witness(tx) for tx in parsed):
+            raise ValueError("the block has witnesses but no witness commitment")
+        return
+    wtxids = [bytes(32), *(_hash256(tx.raw) if _has_witness(tx) else tx.txid for tx in parsed[1:])]
+    if _hash256(_merkle_root(wtxids) + _witness_reserved_value(coinbase)) != commitments[-1]:
+        raise ValueError("the witnesses do not match the witness commitment of the block")
+
+
+def _witness_reserved_value(coinbase: Seen) -> bytes:
+    if not _has_witness(coinbase):
+        raise ValueError("the block has a witness commitment, but its witnesses were removed")
+    _, outputs_at = _parse_inputs(coinbase.raw, 6)
+    _, witness_at = _parse_outputs(coinbase.raw, outputs_at)
+    witness = coinbase.raw[witness_at:-4]
+    if witness[:2] != b"\x01\x20":
+        raise ValueError("the witness of the coinbase must be one item of 32 bytes")
+    return witness[2:]
+
+
+def _has_witness(tx: Seen) -> bool:
+    return tx.raw[4] == 0
+
+
+def _merkle_root(hashes: list[bytes]) -> bytes:
+    while len(hashes) > 1:
+        pairs = zip(hashes[::2], [*hashes[1::2], hashes[-1]], strict=False)
+        hashes = [_hash256(left + right) for left, right in pairs]
+    return hashes[0]
+
+
+def _hash256(data: bytes) -> bytes:
+    return sha256(sha256(data).digest()).digest()
