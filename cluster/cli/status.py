@@ -157,6 +157,7 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         rows.append("  letters: " + ", ".join(f"{count} {what}" for what, count in facts.traffic.items()))
     if facts.door is not None:
         rows.append(f"  door for phones at {facts.door.where}: {', '.join(facts.door.phones) or 'none here'}")
+        rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
     return rows + _letter_lines(facts)

@@ -89,7 +89,10 @@ class Bell:
     def _ring(self, who: bytes) -> None:
         try:
             if self._push is not None and self._push.knows(who) and not self._push.ring(who):
-                self._on_trouble(f"the push service of {self._names[who]}'s phone did not take the message")
+                self._on_trouble(
+                    f"the push service of {self._names[who]}'s phone did not take the message: "
+                    f"{self._push.failure(who)}"
+                )
         except Exception as error:
             self._on_trouble(f"{self._names[who]}'s phone could not be rung ({type(error).__name__})")
 

@@ -35,7 +35,7 @@ class Phones:
 
         `errand` takes a question to this device's wallet, and brings its answer.
         """
-        self._names = dict(names)
+        self._names, self._push = dict(names), push
         self._lines = Lines()
         self._members = Members(coordinator, names)
         try:
@@ -81,6 +81,9 @@ class Phones:
             "letters": {one.name: getattr(counted, one.name) for one in fields(counted)},
             "turned_away": self._server.porch.turned_away,
             "faults": self._server.faults,
+            "push_failures": {
+                name: failure for phone, name in self._names.items() if (failure := self._push.failure(phone))
+            },
         }
 
     def close(self) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 from urllib.parse import urlsplit
@@ -16,7 +17,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.errors import StateError, UsageError
+from cluster.errors import StateError, UsageError, one_line
 from cluster.state_store.config import Address
 from cluster.state_store.http_line import HttpLine
 from cluster.state_store.protocol import StoreUnavailable
@@ -39,6 +40,7 @@ KEPT_S = 12 * 3600
 """So long a push service keeps the message for a phone that is off, and the signature is good."""
 
 GONE = (404, 410)
+MAX_REASON = 200
 
 
 class PushKept(Struct, frozen=True):
@@ -56,6 +58,13 @@ class _Subscription(Struct, frozen=True):
     endpoint: str
 
 
+class _Refusal(Struct, frozen=True):
+    """The fields in which push services that answer in JSON give their reason."""
+
+    reason: str = ""
+    message: str = ""
+
+
 class Push:
     """The subscriptions of phones, on the disk before they count; safe to use from two threads."""
 
@@ -69,6 +78,7 @@ class Push:
         """
         self._file, self._contact, self._services = file, contact, tuple(services)
         self._lock = Lock()
+        self._failures: dict[bytes, str] = {}
         self._kept = _read(file) if file.exists() else _made()
         if not file.exists():
             write_private(file, msgspec.json.encode(self._kept))
@@ -81,6 +91,10 @@ class Push:
     def knows(self, phone: bytes) -> bool:
         """Whether a phone (identity key) can be rung."""
         return phone.hex() in self._kept.phones
+
+    def failure(self, phone: bytes) -> str:
+        """Return why the last notification to a phone was not accepted, as one printable line; "" if it was."""
+        return self._failures.get(phone, "")
 
     def subscribe(self, phone: bytes, text: str) -> str:
         """Take a phone's subscription, or `null` for none any more; what is wrong with it, or ""."""
@@ -100,10 +114,17 @@ class Push:
         return self.key.encode()
 
     def ring(self, phone: bytes) -> bool:
-        """Ring at a phone; whether the push service took it. One that has gone there is forgotten."""
+        """Notify a phone, and return True if its push service accepted that; `failure` says why not."""
         endpoint = self._kept.phones.get(phone.hex())
-        if endpoint is None or not self._may_dial(endpoint):
+        if endpoint is None:
             return False
+        self._failures[phone] = self._post(phone, endpoint)
+        return not self._failures[phone]
+
+    def _post(self, phone: bytes, endpoint: str) -> str:
+        """Return "" on success, or what went wrong. An expired subscription is deleted."""
+        if not self._may_dial(endpoint):
+            return "its push service is not in `push_services` of config.yaml"
         parts = urlsplit(endpoint)
         secure = parts.scheme == "https"
         line = HttpLine(
@@ -112,14 +133,18 @@ class Push:
         )
         path = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
         try:
-            status, _ = line.post(path, b"", self._headers(parts.scheme, parts.netloc), 64 * 1024)
-        except StoreUnavailable:
-            return False
+            status, body = line.post(path, b"", self._headers(parts.scheme, parts.netloc), 64 * 1024)
+        except StoreUnavailable as error:
+            return one_line(str(error))[: 2 * MAX_REASON]
         finally:
             line.close()
+        if 200 <= status < 300:
+            return ""
+        refusal = f"{parts.hostname} answered HTTP {status}: {_reason(body)}"
         if status in GONE:
             self._keep(phone.hex(), None)
-        return 200 <= status < 300
+            return f"{refusal}; the subscription has ended, turn notifications on again on the phone"
+        return refusal
 
     def _headers(self, scheme: str, netloc: str) -> dict[str, str]:
         from py_vapid import Vapid02
@@ -130,7 +155,7 @@ class Push:
             "sub": self._contact,
         }
         signed: dict[str, str] = Vapid02.from_pem(self._kept.key.encode()).sign(claims)
-        return {**signed, "TTL": str(KEPT_S), "Urgency": "high", "Topic": "assent"}
+        return {**signed, "TTL": str(KEPT_S), "Urgency": "high"}
 
     def _may_dial(self, endpoint: str) -> bool:
         if len(endpoint) > MAX_ENDPOINT or not endpoint.isascii() or not endpoint.isprintable():
@@ -156,6 +181,16 @@ class Push:
                 kept = replace(self._kept, phones=phones)
                 write_private(self._file, msgspec.json.encode(kept))
                 self._kept = kept
+
+
+def _reason(body: bytes) -> str:
+    """Return the reason in a refusal's body, escaped and bounded: the push service wrote it."""
+    text = body.decode(errors="replace")
+    with suppress(msgspec.MsgspecError, RecursionError):
+        refusal = msgspec.json.decode(text, type=_Refusal)
+        text = refusal.reason or refusal.message or text
+    text = one_line(" ".join(text.split()))[:MAX_REASON]
+    return f"“{text}”" if text else "no reason given"
 
 
 def _read(file: Path) -> PushKept:

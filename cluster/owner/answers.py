@@ -273,6 +273,7 @@ class DoorStatus(Struct, frozen=True):
     letters: dict[str, int]
     turned_away: int
     faults: int
+    push_failures: dict[str, str] = {}
 
 
 class CoordinatorStatus(Struct, frozen=True):

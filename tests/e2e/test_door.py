@@ -18,6 +18,7 @@ from websockets.sync.client import connect
 from worlds.phones import until
 from worlds.push_service import PushService, push_service
 
+from cluster.cli.commands import run
 from cluster.demo.local_cluster import COORDINATOR
 from cluster.joining.door import DONE, DoorLink, answer_to
 
@@ -38,7 +39,7 @@ class WithPhone(CrashCluster):
         return super().program(name)
 
 
-def test_a_node_behind_the_door_makes_a_wallet_and_signs(enrolled: Path, tmp_path: Path) -> None:
+def test_a_node_behind_the_door_makes_a_wallet_and_signs(enrolled: Path, tmp_path: Path, capsys) -> None:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with (
@@ -80,6 +81,19 @@ def test_a_node_behind_the_door_makes_a_wallet_and_signs(enrolled: Path, tmp_pat
         cluster.verify("vault", paid, cluster.finish(signing))
         assert len(service.rung) == 1
         assert "nobody was told" not in cluster.log(COORDINATOR)
+        assert cluster.ask(COORDINATOR, {"do": "status"})["door"]["push_failures"] == {}
+
+        # The push service refuses: the owner reads why in the log and in `assent status`.
+        cluster.stop("phone", "offline", COORDINATOR)
+        service.status, service.body = 403, b'{"reason": "BadJwtToken"}'
+        cluster.start(COORDINATOR)
+        signing = cluster.begin_sign("vault", cluster.payment("vault", "d"))
+        until(lambda: "BadJwtToken" in cluster.log(COORDINATOR))
+        cluster.start("phone", "offline")
+        cluster.finish(signing).need()
+        capsys.readouterr()
+        assert run(["status", "--datadir", str(place_of(cluster, COORDINATOR).root)]) == 0
+        assert "push to phone FAILED: 127.0.0.1 answered HTTP 403: “BadJwtToken”" in capsys.readouterr().out
 
 
 def subscribe(cluster: WithPhone, service: PushService) -> None:

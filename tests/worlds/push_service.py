@@ -13,10 +13,11 @@ from py_vapid import Vapid02
 
 @dataclass
 class PushService:
-    """What came: path and headers; `status` is what the next messages get."""
+    """What came: path and headers; `status` and `body` are what the next messages get."""
 
     port: int = 0
     status: int = 201
+    body: bytes = b""
     rung: list[tuple[str, dict[str, str]]] = field(default_factory=list)
 
     @property
@@ -36,8 +37,9 @@ def push_service() -> Iterator[PushService]:
             genuine = Vapid02.verify(headers["authorization"])
             service.rung.append((self.path, headers))
             self.send_response(service.status if genuine else 403)
-            self.send_header("Content-Length", "0")
+            self.send_header("Content-Length", str(len(service.body)))
             self.end_headers()
+            self.wfile.write(service.body)
 
         def log_message(self, *said: object) -> None:
             """Nothing."""

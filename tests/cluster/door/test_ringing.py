@@ -70,6 +70,7 @@ def test_a_phone_subscribes_and_is_rung(push: Push, service: PushService, tmp_pa
         assert path == "/abc"
         assert push.key in headers["authorization"]
         assert headers["ttl"] == "43200"
+        assert "topic" not in headers
         for other in ("{}", "[]", b"\xff", text.replace("abc", "a" * 10_000), '{"endpoint": 7}', "\ud7ff"):
             assert said_to(door.port, PHONE, other).startswith(NOT_DONE)
         assert push.knows(PHONE.public)
@@ -121,6 +122,30 @@ def test_who_has_gone_is_forgotten(push: Push, service: PushService, status: int
     service.status = status
     assert not push.ring(PHONE.public)
     assert push.knows(PHONE.public) is stays
+
+
+@pytest.mark.parametrize(
+    ("body", "reason"),
+    [
+        (b'{"reason": "BadJwtToken"}', "“BadJwtToken”"),
+        (b'{"code": 403, "errno": 109, "message": "Invalid token"}', "“Invalid token”"),
+        (b"the key does not match\n", "“the key does not match”"),
+        (b'{"reason": 7}', '“{"reason": 7}”'),
+        (b'{"reason": "a\\u001b[2J\\nb\\u202e"}', "“a\\x1b[2J b\\u202e”"),
+        (b"\x1b" * 60_000, "“" + "\\x1b" * 50 + "”"),
+        (b"\xff", "“\ufffd”"),
+        (b"", "no reason given"),
+    ],
+    ids=["reason", "message", "text", "other JSON", "escapes", "long", "not UTF-8", "empty"],
+)
+def test_a_refusal_has_its_status_and_reason(push: Push, service: PushService, body, reason) -> None:
+    subscribed(push, service)
+    service.status, service.body = 403, body
+    assert not push.ring(PHONE.public)
+    assert push.failure(PHONE.public) == f"127.0.0.1 answered HTTP 403: {reason}"
+    service.status = 201
+    assert push.ring(PHONE.public)
+    assert push.failure(PHONE.public) == ""
 
 
 class Waiting:
@@ -195,6 +220,6 @@ def test_a_command_that_fails_is_said_and_stops_nothing(
     at.look(0, ONE)
     at.look(GRACE_S, ONE)
     until(lambda: len(troubles) == 2)
-    assert "did not take the message" in troubles[0]
+    assert "did not take the message: 127.0.0.1 answered HTTP 500" in troubles[0]
     assert said in troubles[1]
     at.bell.close()
