@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+import socket
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,6 +21,7 @@ __all__ = [
     "check_where",
     "host_of",
     "listening",
+    "loopback_address",
     "read_door",
     "write_door",
 ]
@@ -70,7 +72,8 @@ class DoorConfig:
         """Where phones find the page; "" when nobody said."""
         if not self.serves_page:
             return self.page
-        return f"{'http' if is_loopback(host_of(self.where)) else 'https'}://{self.where}/"
+        is_plain = self.certificate is None and is_loopback(host_of(self.where))
+        return f"{'http' if is_plain else 'https'}://{self.where}/"
 
     @property
     def allowed(self) -> tuple[str, ...]:
@@ -96,6 +99,22 @@ def listening(text: str) -> tuple[str, int]:
     except ValueError:
         raise UsageError(f"'{text[:80]}' is no place to listen at: {_LISTEN}") from None
     return host, int(found["port"])
+
+
+def loopback_address(host: str) -> str:
+    """Return the address to listen at for a host that browsers take for this machine; "" for any other host."""
+    name = host.lower().rstrip(".")
+    if f".{name}".endswith(".localhost"):
+        return "127.0.0.1"
+    try:
+        # inet_aton reads short forms such as 127.1, as browsers do.
+        address = ipaddress.ip_address(name if ":" in name else socket.inet_aton(name))
+    except (OSError, ValueError):
+        return ""
+    address = getattr(address, "ipv4_mapped", None) or address
+    if not address.is_loopback:
+        return ""
+    return f"[{address}]" if address.version == 6 else str(address)
 
 
 def check_where(text: str) -> str:

@@ -12,8 +12,7 @@ import click
 
 from cluster.cli.phone.page_files import page_folder
 from cluster.errors import UsageError
-from cluster.process.door_config import TRYING, DoorConfig, check_page, check_where, host_of
-from cluster.state_store.config import is_loopback
+from cluster.process.door_config import TRYING, DoorConfig, check_page, check_where, host_of, loopback_address
 
 __all__ = ["PhoneWish", "phone_options"]
 
@@ -46,10 +45,11 @@ class PhoneWish:
             )
         where = check_where(self.door or DoorConfig().where)
         listen = DoorConfig().listen  # behind what has the certificate
-        if self.certificate is not None:
-            listen = f"0.0.0.0:{where.rpartition(':')[2]}"
-        elif is_loopback(host_of(where)):
-            listen = where
+        port = where.rpartition(":")[2]
+        if loopback := loopback_address(host_of(where)):
+            listen = f"{loopback}:{port}"
+        elif self.certificate is not None:
+            listen = f"0.0.0.0:{port}"
         found = DoorConfig(
             listen=listen,
             address=where,
