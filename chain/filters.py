@@ -1,39 +1,61 @@
-"""Compact block filters (BIP 158): whether a block may hold one of some scripts.
+"""Match scripts against a compact block filter (BIP 158).
 
-The library's own matching takes 25 times as long: it has SipHash in Python.
+btclib can do this too, but its SipHash and its decoder are Python loops. Here both run in C.
 """
 
 from __future__ import annotations
 
+import re
+import struct
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 
-from siphash24 import siphash24
+from siphashc import siphash
 
 _M, _P = 784_931, 19
+_QUOTIENT_BITS = 32 - _P
+_REMAINDER = re.compile(f"0(.{{{_P}}})", re.DOTALL)
+"""A Golomb-Rice code is a quotient in unary, a zero, and a remainder of P bits."""
 
 
 def matches(block_hash: bytes, data: bytes, scripts: Sequence[bytes]) -> bool:
-    """Whether a block's filter may hold one of the scripts; its hash as it is shown."""
+    """Return True if the filter of this block (hash in display order) may contain one of the scripts.
+
+    Raises:
+        ValueError: The filter is malformed.
+    """
     size = {0xFD: 2, 0xFE: 4, 0xFF: 8}.get(data[0], 0) if data else 0
     if len(data) <= size:
-        raise ValueError("a filter has at least its count")
+        raise ValueError("the filter has no item count")
     count = int.from_bytes(data[1 : 1 + size], "little") if size else data[0]
     if count * (_P + 1) > 8 * len(data):
-        raise ValueError("a filter that is shorter than it says")
+        raise ValueError(f"the filter is too short for its {count} items")
+    if not count:
+        return False
+    items = _decode(count, data[1 + size :])
     key, bound = block_hash[::-1][:16], count * _M
-    wanted = {(int.from_bytes(siphash24(one, key=key).digest(), "little") * bound) >> 64 for one in scripts}
-    return not wanted.isdisjoint(_decoded(count, data[1 + size :]))
+    wanted = [siphash(key, script) * bound >> 64 for script in scripts]
+    # Building a set costs more than looking into one.
+    return not (set(wanted).isdisjoint(items) if len(wanted) < count else set(items).isdisjoint(wanted))
 
 
-def _decoded(count: int, code: bytes) -> Iterator[int]:
-    """The numbers in a Golomb-coded set, read off one long text of bits."""
-    bits = bin(int.from_bytes(b"\x01" + code, "big"))[3:]
-    at, value = 0, 0
-    for _ in range(count):
-        stop = bits.find("0", at)
-        end = stop + 1 + _P
-        if stop < 0 or end > len(bits):
-            raise ValueError("a filter that ends too early")
-        value += ((stop - at) << _P) + int(bits[stop + 1 : end], 2)
-        yield value
-        at = end
+def _decode(count: int, encoded: bytes) -> Iterator[int]:
+    """Return the values of a Golomb-coded set, by rewriting its codes as 32-bit integers in a string of bits."""
+    bits = bin(int.from_bytes(b"\x01" + encoded))[3:]  # the 1 keeps leading zeros
+    parts = _REMAINDER.split(bits, maxsplit=count)
+    parts.pop()  # the padding
+    if len(parts) != 2 * count:
+        raise ValueError(f"the filter is too short for its {count} items")
+    parts[::2] = map(_BinaryQuotients().__getitem__, parts[::2])
+    return accumulate(struct.unpack(f">{count}I", int("".join(parts), 2).to_bytes(4 * count)))
+
+
+class _BinaryQuotients(dict[str, str]):
+    """Maps a quotient in unary to binary. A filter has thousands of quotients, but only about 15 distinct ones."""
+
+    def __missing__(self, unary: str) -> str:
+        if len(unary) >> _QUOTIENT_BITS:
+            # Items are M apart on average, and keyed by the block hash: the chance of this gap is below 2^-7000.
+            raise ValueError("the filter has a gap of 2^32 or more between two items")
+        binary = self[unary] = f"{len(unary):0{_QUOTIENT_BITS}b}"
+        return binary
