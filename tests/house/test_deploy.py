@@ -1,4 +1,4 @@
-"""deploy/: units that systemd reads and calls safe, a container file whose every source exists, commands that exist."""
+"""deploy/: units that systemd reads and calls safe, a container file that builds, commands that exist."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -83,9 +85,39 @@ def test_systemd_reads_a_unit_and_calls_it_safe(unit: Path) -> None:
     assert float(score[1]) <= MOST_EXPOSED
 
 
-def test_the_container_file_copies_what_is_there_and_runs_as_nobody_in_particular() -> None:
+def instructions() -> list[list[str]]:
+    """Return each instruction of the container file with its arguments."""
     text = (DEPLOY / "Containerfile").read_text(encoding="utf-8").replace("\\\n", "")
-    orders = [line.split(" ", 1) for line in text.splitlines() if line and not line.startswith("#")]
+    return [line.split(" ", 1) for line in text.splitlines() if line and not line.startswith("#")]
+
+
+def wheel_files(source: Path, out: Path) -> set[str]:
+    """Build the wheel as the container file does, and list it."""
+    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--no-input"]
+    subprocess.run(
+        [*pip, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", out, source], check=True
+    )
+    [wheel] = out.glob("*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        return set(archive.namelist())
+
+
+@pytest.mark.slow
+def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -> None:
+    workdir = tmp_path / "workdir"
+    workdir.mkdir()
+    for order, words in instructions():
+        if order == "COPY" and "--from" not in words:
+            *sources, target = words.split()
+            for source in (DEPLOY.parent / name for name in sources):
+                (shutil.copytree if source.is_dir() else shutil.copy)(source, workdir / target)
+    files = wheel_files(workdir, tmp_path / "from-copies")
+    assert {"cluster/shipped/docs/tutorial.md", "cluster/shipped/configs/home.yaml"} <= files
+    assert files == wheel_files(DEPLOY.parent, tmp_path / "from-clone")
+
+
+def test_the_container_file_copies_what_is_there_and_runs_as_nobody_in_particular() -> None:
+    orders = instructions()
     known = {"FROM", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "ENV", "ENTRYPOINT", "CMD"}
     assert {order for order, _ in orders} <= known
     copied = [words.split()[:-1] for order, words in orders if order == "COPY" and "--from" not in words]
