@@ -1,12 +1,12 @@
 """From nothing to a mined payment with a device whose every command runs where there is no network."""
 
-import json
 import shutil
 import subprocess
 
 import pytest
-from e2e.joined import FRIEND, QUICK, Devices, root_of
-from e2e.terminals import PROGRAM, Terminal
+from e2e.joined import FRIEND, Devices, root_of
+from e2e.offline_device import Safe, joins
+from e2e.terminals import PROGRAM
 from e2e.tour import free_port
 
 pytestmark = pytest.mark.slow
@@ -15,76 +15,17 @@ CUT_OFF = [shutil.which("unshare") or "false", "--map-root-user", "--net"]
 FALSE_CLOCK = "import time; time.time_ns = lambda: 10**9; time.time = lambda: 1.0; "
 
 
-class Safe:
-    """The offline device, whose clock says 1970, and the stick that goes to and fro."""
-
-    def __init__(self, devices):
-        self.devices, self.owner = devices, devices.people["offline"]
-        self.there, self.back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
-
-    def gives(self, *words, unlocks=True):
-        program = [*CUT_OFF, PROGRAM[0], "-c", FALSE_CLOCK + "from cluster.cli import main; main()"]
-        at = self.devices.typed["offline"] = Terminal("offline", *words, env=self.owner.env, program=program)
-        if unlocks:
-            at.answer("Passphrase: ", "the passphrase of offline")
-        return at
-
-    def reads(self, command, *more, unlocks=True):
-        return self.gives(command, self.there, "--out", self.back, *more, unlocks=unlocks)
-
-    def export(self, *more, at="home"):
-        done = self.devices.run(at, "offline", "export", *more, "--out", self.there, "--json")
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
-
-    def hand_in(self, at="home"):
-        """Exit code 5 says that another device is awaited, and that the same answer may be given again."""
-        for _ in range(10):
-            done = self.devices.run(at, "offline", "import", self.back, "--out", self.there, "--json")
-            if done.returncode != 5:
-                break
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
-
-    def step(self, at, says):
-        at.see(says)
-        assert at.end() == 0, at.screen
-        self.hand_in()
-
-
 @pytest.fixture
 def safe(tmp_path):
     if subprocess.run([*CUT_OFF, "true"], capture_output=True, check=False).returncode:
         pytest.skip("this system makes no network namespace")
     devices = Devices(tmp_path)
     try:
-        yield Safe(devices)
+        yield Safe(
+            devices, [*CUT_OFF, PROGRAM[0], "-c", FALSE_CLOCK + "from cluster.cli import main; main()"]
+        )
     finally:
         devices.close()
-
-
-def joins(safe):
-    devices = safe.devices
-    devices.start("--offline", "offline")
-    safe.export()
-    at = safe.reads("join", *QUICK, unlocks=False)
-    at.answer("called.*: ", "")
-    safe.owner.sets_up(at)
-    devices.join("phone")
-    safe.step(at, "step 1 of 4")
-    safe.step(safe.reads("join"), "step 2 of 4")
-    at = safe.reads("join")
-    at.see("only on this one")
-    at.kill()
-    safe.export()
-    at = safe.reads("join")
-    devices.compare()
-    safe.step(at, "step 3 of 4")
-    for says in ("step 4 of 4", "step 1 of 3", "step 2 of 3", "step 3 of 3"):
-        safe.step(safe.reads("join"), says)
-    safe.reads("join")
-    [address] = devices.addresses()
-    return address
 
 
 def pays(safe):

@@ -1,0 +1,68 @@
+"""A device that joins and signs by bundles, typed by its owner at a terminal."""
+
+import json
+from functools import partial
+
+from e2e.joined import QUICK
+from e2e.terminals import PROGRAM, Terminal
+
+
+class Safe:
+    """The offline device, started by the words `program`, and the stick that goes to and fro."""
+
+    def __init__(self, devices, program=PROGRAM, *, is_warm=False):
+        self.devices, self.owner = devices, devices.people["offline"]
+        self.terminal = partial(Terminal, env=self.owner.env, program=program, is_warm=is_warm)
+        self.there, self.back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
+
+    def gives(self, *words, unlocks=True):
+        at = self.devices.typed["offline"] = self.terminal("offline", *words)
+        if unlocks:
+            at.answer("Passphrase: ", "the passphrase of offline")
+        return at
+
+    def reads(self, command, *more, unlocks=True):
+        return self.gives(command, self.there, "--out", self.back, *more, unlocks=unlocks)
+
+    def export(self, *more, at="home"):
+        done = self.devices.run(at, "offline", "export", *more, "--out", self.there, "--json")
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def hand_in(self, at="home"):
+        """Exit code 5 says that another device is awaited, and that the same answer may be given again."""
+        for _ in range(10):
+            done = self.devices.run(at, "offline", "import", self.back, "--out", self.there, "--json")
+            if done.returncode != 5:
+                break
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def step(self, at, says):
+        at.see(says)
+        assert at.end() == 0, at.screen
+        self.hand_in()
+
+
+def joins(safe):
+    devices = safe.devices
+    devices.start("--offline", "offline")
+    safe.export()
+    at = safe.reads("join", *QUICK, unlocks=False)
+    at.answer("called.*: ", "")
+    safe.owner.sets_up(at)
+    devices.join("phone")
+    safe.step(at, "step 1 of 4")
+    safe.step(safe.reads("join"), "step 2 of 4")
+    at = safe.reads("join")
+    at.see("only on this one")
+    at.kill()
+    safe.export()
+    at = safe.reads("join")
+    devices.compare()
+    safe.step(at, "step 3 of 4")
+    for says in ("step 4 of 4", "step 1 of 3", "step 2 of 3", "step 3 of 3"):
+        safe.step(safe.reads("join"), says)
+    safe.reads("join")
+    [address] = devices.addresses()
+    return address
