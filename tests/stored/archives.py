@@ -1,22 +1,42 @@
-"""Where the files of earlier releases are, and how a test module takes each of them."""
+"""Finds the committed sample of each release (releases/README.md), and unpacks its archives."""
 
 from __future__ import annotations
 
-import os
+import subprocess
+import tomllib
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-STORED = Path(os.environ.get("ASSENT_STORED") or Path(__file__).resolve().parents[3] / "shared" / "stored")
+ROOT = Path(__file__).resolve().parents[2]
+STORED = Path(__file__).with_name("releases")
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+VERSION = PROJECT["project"]["version"]
+RELEASE = int(VERSION.split(".")[1])
+"""Version 0.N.x is release N."""
+
+FILES = (
+    "release-{}.tar.gz",
+    "devices-{}.tar.gz",
+    "release-{}-commands.json",
+    "release-{}-names.json",
+    "release-{}-formats.txt",
+)
+"""What a sample consists of."""
 
 
-def releases(ending: str) -> list[Any]:
-    """One pytest parameter per release; without any, the module is skipped, and under CI it fails."""
-    files = sorted(STORED.glob(f"release-*{ending}"))
-    if not files:
-        reason = f"no release-*{ending} in {STORED}; ASSENT_STORED names another folder"
-        if os.environ.get("CI"):
-            pytest.fail(reason, pytrace=False)
-        pytest.skip(reason, allow_module_level=True)
-    return [pytest.param(file, id=file.name.removesuffix(ending)) for file in files]
+def releases(name: str) -> list[Any]:
+    """Return one pytest parameter for each release that has this one of `FILES`."""
+    files = sorted(STORED.glob(name.format("*")))
+    assert files, f"no {name.format('*')} in {STORED}"
+    return [pytest.param(file, id=file.name.partition(".")[0]) for file in files]
+
+
+def unpack(archive: Path, root: Path) -> Path:
+    """Unpack an archive below `root`, readable by this user only, and return its top folder."""
+    root.mkdir(parents=True, exist_ok=True)
+    private = ("--no-same-owner", "--no-same-permissions")
+    subprocess.run(["tar", "-xf", archive, "-C", root, *private], umask=0o077, check=True)
+    [facts] = root.glob("*/facts.json")
+    return facts.parent

@@ -11,6 +11,11 @@ import sys
 import time
 
 
+def shifted_program(by_ns: int) -> list[str]:
+    """Return the words that start the program with its wall clock shifted."""
+    return [sys.executable, __file__, str(by_ns)]
+
+
 def shift(by_ns: int) -> None:
     """Put every way in which the program reads the wall clock ahead by so much, or back."""
     time_ns, strftime = time.time_ns, time.strftime
@@ -27,8 +32,12 @@ def main() -> None:
     """See the top."""
     by_ns, *arguments = sys.argv[1:]
     shift(int(by_ns))
+    import cluster.process.program
     from cluster.cli.commands import run
 
+    cluster.process.program.program = lambda: shifted_program(
+        int(by_ns)
+    )  # `assent run` starts further processes
     sys.exit(run(arguments))
 
 

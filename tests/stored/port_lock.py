@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import fcntl
+import os
 import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
-from worlds.ports import lock_file
 
 FREE_S = 30.0
 """How long another program may take to leave the port."""
@@ -19,7 +20,8 @@ FREE_S = 30.0
 def alone_at(endpoint: str) -> Iterator[None]:
     """Wait for other tests that use this port, and fail if another program keeps it."""
     port = int(endpoint.rpartition(":")[2])
-    with lock_file(f"port-{port}").open("w") as lock:
+    # Not in TMPDIR: two runs may have different ones.
+    with Path(f"/tmp/assent-port-{port}-{os.getuid()}").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         ends = time.monotonic() + FREE_S
         while not is_free(port):

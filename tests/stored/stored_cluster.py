@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,6 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from e2e.warm import Warm
+from stored.archives import unpack
+from stored.clock_launcher import shifted_program
 from stored.port_lock import alone_at
 from worlds.bitcoin_rules import core_accepts, prevouts
 
@@ -24,8 +24,6 @@ from cluster.records.journal import read
 from cluster.storage.datadir import DataDir
 from cluster.storage.reading import read_chain
 from curve import tagged_hash
-
-LAUNCHER = Path(__file__).with_name("clock_launcher.py")
 
 
 @dataclass(slots=True)
@@ -40,7 +38,7 @@ class StoredCluster(LocalCluster):
     def program(self, name: str) -> list[str]:
         """Every process and every command runs at the archive's hour."""
         del name
-        return [sys.executable, str(LAUNCHER), str(self.shift_ns)]
+        return shifted_program(self.shift_ns)
 
     def told(self, name: str, *words: str, passphrase: bool = False) -> dict[str, Any]:
         """What a command of one party answers; the error that it reported if it failed."""
@@ -68,17 +66,14 @@ def opened(archive: Path, root: Path) -> Iterator[StoredCluster]:
 
 def unpacked(archive: Path, root: Path) -> StoredCluster:
     """An archive's cluster below `root`, at rest, and at the hour when it was left."""
-    root.mkdir(parents=True, exist_ok=True)
-    private = ("--no-same-owner", "--no-same-permissions")
-    subprocess.run(["tar", "-xf", archive, "-C", root, *private], umask=0o077, check=True)
-    [file] = root.glob("*/facts.json")
-    facts = json.loads(file.read_text())
-    parties = {path.stem for path in file.parent.glob("*.passphrase")}
+    folder = unpack(archive, root)
+    facts = json.loads((folder / "facts.json").read_text())
+    parties = {path.stem for path in folder.glob("*.passphrase")}
     people = parties - {*facts["status"], COORDINATOR, CLIENT}
-    of_client = records_of(file.parent, CLIENT)
+    of_client = records_of(folder, CLIENT)
     book = WalletBook.of(of_client)
     cluster = StoredCluster(
-        file.parent,
+        folder,
         popen=Warm,
         profiles=dict.fromkeys(facts["status"], ""),
         people=dict.fromkeys(people, ()),
@@ -86,7 +81,7 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
         book=book,
         asked=tuple(asked_before(of_client, book.by_id, b"").values()),
     )
-    left_at_ms = max(read(record).at_ms for party in parties for record in records_of(file.parent, party))
+    left_at_ms = max(read(record).at_ms for party in parties for record in records_of(folder, party))
     cluster.shift_ns = left_at_ms * 1_000_000 - time.time_ns()
     return cluster
 

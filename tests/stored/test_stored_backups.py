@@ -12,12 +12,13 @@ from stored.archives import releases
 from cluster.wallets.backup import qr_parts, read_backup
 
 
-@pytest.mark.parametrize("archive", releases(".tar.gz"))
+@pytest.mark.parametrize("archive", [*releases("release-{}.tar.gz"), *releases("devices-{}.tar.gz")])
 def test_every_stored_backup_is_read(archive: Path) -> None:
     with tarfile.open(archive) as tar:
         files = {Path(one.name).name: tar.extractfile(one) for one in tar if one.name.endswith(".json")}
         texts = {name: file.read() for name, file in files.items() if file is not None}
-    known = json.loads(texts["facts.json"])["wallets"]
+    facts = json.loads(texts["facts.json"])
+    known = facts.get("wallets") or {one["name"]: one for one in facts["said"]["wallets"]["wallets"]}
     backups = [text for text in texts.values() if json.loads(text).get("format") == "assent-backup"]
     assert backups
     for text in backups:

@@ -21,7 +21,7 @@ SETTLED_S = 30.0
 """How long nodes may take to vouch for each other after a start."""
 
 
-@pytest.mark.parametrize("archive", releases(".tar.gz"))
+@pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
 def test_what_was_stored_opens(archive, tmp_path):
     with opened(archive, tmp_path) as cluster:
         with ThreadPoolExecutor(2) as pool:

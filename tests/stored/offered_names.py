@@ -1,0 +1,76 @@
+"""The Python names that a release offers, and what a later program took away from their users."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from importlib import import_module
+from typing import Any
+
+from stored.archives import PROJECT, ROOT
+
+Table = dict[str, dict[str, list[str]]]
+"""By `module:name`: its `parameters`, the `positional` and the `required` ones, and a class's `members`."""
+
+PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
+
+
+def offered() -> list[str]:
+    """List `__all__` of every package that has one, and the names that the pages import."""
+    names = []
+    for file in sorted(file for package in PACKAGES for file in (ROOT / package).rglob("__init__.py")):
+        module = ".".join(file.parent.relative_to(ROOT).parts)
+        names += [f"{module}:{name}" for name in getattr(import_module(module), "__all__", ())]
+    for page in sorted([ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]):
+        for module, imported in re.findall(r"from ([\w.]+) import (\w+(?:, \w+)*)", page.read_text()):
+            if module.partition(".")[0] in PACKAGES:
+                names += [f"{module}:{name}" for name in imported.split(", ")]
+    return list(dict.fromkeys(names))
+
+
+def table_of(names: list[str]) -> Table:
+    """Describe those of the names that import."""
+    table = {}
+    for name in names:
+        module, _, attribute = name.partition(":")
+        try:
+            table[name] = described(getattr(import_module(module), attribute))
+        except (ImportError, AttributeError):
+            continue
+    return table
+
+
+def described(value: Any) -> dict[str, list[str]]:
+    """Describe how a value is called, and the public members that it has from this project's classes."""
+    try:
+        parameters = list(inspect.signature(value).parameters.values())
+    except (TypeError, ValueError):  # a constant, or an exception with a built-in constructor
+        parameters = []
+    named = [p for p in parameters if p.kind not in {p.VAR_POSITIONAL, p.VAR_KEYWORD}]
+    classes = value.__mro__ if isinstance(value, type) else ()
+    ours = [cls for cls in classes if cls is value or cls.__module__.partition(".")[0] in PACKAGES]
+    members = {name for cls in ours for name in (*vars(cls), *vars(cls).get("__annotations__", ()))}
+    return {
+        "parameters": [p.name for p in parameters],
+        "positional": [p.name for p in named if p.kind is not p.KEYWORD_ONLY],
+        "required": [p.name for p in named if p.default is p.empty],
+        "members": sorted(name for name in members if not name.startswith("_")),
+    }
+
+
+def taken_away(before: Table, now: Table) -> list[str]:
+    """List what breaks a program that was written for `before`."""
+    gone = [f"{name} does not import" for name in before if name not in now]
+    kept = [name for name in before if name in now]
+    return gone + [f"{name}: {what}" for name in kept for what in _broken(before[name], now[name])]
+
+
+def _broken(old: dict[str, list[str]], new: dict[str, list[str]]) -> list[str]:
+    public = [name for name in old["parameters"] if not name.startswith("_")]
+    found = [f"parameter {name} is gone" for name in public if name not in new["parameters"]]
+    found += [f"{name} is required now" for name in new["required"] if name not in old["required"]]
+    found += [f"member {name} is gone" for name in old["members"] if name not in new["members"]]
+    # The table of release 2 does not say which parameters were positional.
+    positional = [name for name in old.get("positional", new["positional"]) if name in public]
+    moved = (name for name in positional if new["positional"][public.index(name) :][:1] != [name])
+    return found + [f"parameter {name} has moved" for name in moved if name in new["parameters"]]

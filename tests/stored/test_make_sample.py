@@ -1,0 +1,30 @@
+"""`make sample` never damages a sample that is there."""
+
+import pytest
+from stored import make_sample
+from stored.archives import RELEASE
+
+
+@pytest.fixture
+def sample(tmp_path):
+    file = tmp_path / f"release-{RELEASE}-formats.txt"
+    file.write_text("released\n")
+    return file
+
+
+def test_it_refuses_a_version_that_has_a_sample(sample, capsys):
+    assert make_sample.main(["--out", str(sample.parent)]) == 2
+    assert "raise the version" in capsys.readouterr().err
+    assert sample.read_text() == "released\n"
+
+
+def test_a_run_that_fails_halfway_writes_nothing(sample, monkeypatch):
+    def fail(root, port):
+        raise TimeoutError
+
+    monkeypatch.setattr(make_sample, "make_cluster", lambda root, port: {})
+    monkeypatch.setattr(make_sample, "make_devices", fail)
+    with pytest.raises(TimeoutError):
+        make_sample.main(["--replace", "--out", str(sample.parent)])
+    assert list(sample.parent.iterdir()) == [sample]
+    assert sample.read_text() == "released\n"

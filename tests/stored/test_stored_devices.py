@@ -1,0 +1,150 @@
+"""What `assent start`, `assent join` and `assent pay` stored in any release opens today, and goes on working."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+from stored.archives import releases
+from stored.differences import differences
+from stored.stored_devices import ONLINE, opened
+from worlds.lnd import until
+
+from cluster.demo.chain_server import ChainServer
+from cluster.demo.regtest import RegtestChain
+from cluster.letters.codec import decode
+from cluster.offline.pool import Pools
+from cluster.process import party as parties
+from cluster.process.visiting import premises
+from cluster.records.offline import PoolKept
+from cluster.storage.reading import read_chain
+
+pytestmark = pytest.mark.slow
+
+HOUR_MS = 3_600_000
+STATUS = {"do": "status"}
+
+
+@pytest.fixture(scope="module", params=releases("devices-{}.tar.gz"))
+def stored(request, tmp_path_factory):
+    """The tests of this file run in their order on one copy of each sample; those that change it come last."""
+    with opened(request.param, tmp_path_factory.mktemp("d")) as devices_and_facts:
+        yield devices_and_facts
+
+
+def changed_answers(devices, facts, ignored=()):
+    assert set(facts["said"]) >= {"balance", "coins", "history", "labels", "wallets", "descriptor"}
+    return [
+        difference
+        for command, said in facts["said"].items()
+        for difference in differences(
+            {name: value for name, value in said.items() if name not in ignored},
+            devices.told("home", command),
+            command,
+        )
+    ]
+
+
+def test_the_wallet_answers_the_same_without_a_chain_backend(stored):
+    """Nothing can have been fetched again."""
+    assert changed_answers(*stored, ignored=("online", "trouble", "tip_time")) == []
+
+
+def test_the_budgets_are_the_same(stored):
+    devices, facts = stored
+    for name in ONLINE:
+        [before] = facts["budgets"][name]["wallets"]
+        [today] = devices.told(name, "policy", "show", "--budgets")["wallets"]
+        assert before["budgets"][0]["used"] > 0
+        # After a restart two peers must confirm the clock, and only one is online.
+        assert differences(before | {"clock_in_doubt": True}, today) == []
+
+
+def test_the_payment_still_waits_for_both_owners(stored):
+    devices, facts = stored
+    for name in ONLINE:
+        assert differences(facts["pending"][name], devices.told(name, "pending")) == []
+
+
+def test_the_policy_change_still_waits(stored):
+    devices, facts = stored
+    change = facts["allowed"]["change"]
+    [today] = devices.told("home", "status")["policy_changes"]
+    assert differences(change, today) == []
+    assert today["wait_ms"] == pytest.approx(change["wait_ms"], abs=HOUR_MS)
+
+
+def test_every_device_knows_the_first_address(stored):
+    devices, facts = stored
+    answers = [devices.told(name, "address", "--index", "0") for name in ONLINE]
+    answers.append(devices.told("offline", "offline", "address", "--index", "0", passphrase=True))
+    assert {answer["address"] for answer in answers} == {facts["first_address"]}
+
+
+def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):
+    devices, _ = stored
+    [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
+    assert status["pool"] == {"left": 8, "size": 8}
+    rows = read_chain(devices.place("home").beside("coordinator").database).rows
+    [published] = [decode(row.record.body, PoolKept).pool.letter for row in rows if row.record.kind == "pool"]
+    place = devices.place("offline")
+    seed = parties.unseal_seed(place, (devices.root / "offline.passphrase").read_bytes().strip())
+    with parties.opened(place, "node") as party, premises(party, party.keys(seed)) as offline:
+        [wallet] = offline.node.keygen.wallets.values()
+        pool = Pools(offline.vault, offline.drawer, offline.chain).find(
+            wallet.wallet_id, offline.node.heads.lineage
+        )
+        next_seed = offline.vault.unseal(wallet.wallet_id, pool.sealed)
+        for _ in range(pool.size):
+            nonce, next_seed = offline.vault._drawn(wallet, next_seed)
+            assert nonce.pubnonces[0] in published
+            nonce.wipe()
+
+
+def test_the_offline_device_signs_a_drill_and_keeps_its_pool(stored):
+    devices, _ = stored
+    there, back = str(devices.root / "there.bundle"), str(devices.root / "back.bundle")
+    devices.told("phone", "offline", "export", "--drill", "--out", there)
+    devices.told("offline", "offline", "sign", there, "--out", back, passphrase=True)
+    assert devices.told("phone", "offline", "import", back)["drill"] == {"savings": True}
+    [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
+    assert status["pool"] == {"left": 8, "size": 8}
+
+
+def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):
+    devices, facts = stored
+    if time.time() * 1000 < facts["left_at_ms"]:
+        pytest.skip(
+            "this clock is behind the sample's, and Bitcoin Core's kernel refuses blocks of the future"
+        )
+    [request] = facts["pending"]["home"]["pending"]
+    [payment] = request["payments"]
+    [unfinished] = facts["said"]["history"]["unfinished"]
+    folder = devices.place("home").beside("client").path / "chain-for-trying"
+    with (
+        RegtestChain(folder / "chain", int((folder / "begun").read_text())) as chain,
+        ChainServer(chain, facts["chain_port"]) as server,
+    ):
+        assert changed_answers(devices, facts) == []
+        for name in ONLINE:
+            devices.told(name, "approve", request["id"], "--yes", passphrase=True)
+        words = ("pay", payment["to"], f"{payment['amount_sats']}sat", "--fee", "2sat/vB", "--wait", "1s")
+        assert devices.told("home", *words, passphrase=True)["txid"] == unfinished["txid"]
+        with server.turn:
+            chain.mine([server.sent[unfinished["txid"]]])
+        assert devices.told("home", "balance")["ready_sats"] == request["change_sats"]
+        assert devices.told("home", "receive")["index"] == facts["received"]["index"] + 1
+
+
+def test_the_policy_change_takes_force_after_its_cooldown(stored):
+    devices, facts = stored
+    change = facts["allowed"]["change"]
+    # The cooldown began by a clock that only the owner had confirmed, so the first gap does not count.
+    for gap_ms in (HOUR_MS, change["wait_ms"] + HOUR_MS):
+        assert devices.told("home", "status")["policy_changes"]
+        devices.restart_all_online(gap_ms)
+        until("home's clock is confirmed", lambda: not devices.ask("home", STATUS)["clock_in_doubt"])
+    until("the change ends", lambda: not devices.ask("home", STATUS)["policy_changes"])
+    [policy] = devices.told("home", "status")["policies"]
+    assert (policy["digest"], policy["version"]) == (change["digest"], change["version"])
+    assert facts["allowed"]["payee"] in policy["text"]

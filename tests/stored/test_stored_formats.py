@@ -1,0 +1,86 @@
+"""A change of a wire or storage format needs a new release with its own sample (docs/compatibility.md)."""
+
+from importlib.metadata import version
+
+import pytest
+from msgspec import Struct
+from stored.archives import FILES, RELEASE, ROOT, STORED, VERSION, releases
+from stored.formats import formats, schemas_in, shape_of
+
+RULE = (
+    f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "
+    "run `make sample`, and add the release to docs/compatibility.md"
+)
+
+
+@pytest.fixture(scope="module")
+def today():
+    return formats()
+
+
+def test_the_formats_are_those_recorded_for_this_version(today):
+    recorded = (STORED / f"release-{RELEASE}-formats.txt").read_text().splitlines()
+    assert set(today) == set(recorded), RULE
+
+
+@pytest.mark.parametrize("file", releases("release-{}-formats.txt"))
+def test_no_message_or_record_of_any_release_has_changed(file, today):
+    earlier = [line for line in file.read_text().splitlines() if line.startswith(("letter ", "record "))]
+    assert len(earlier) >= 64 + 51, "release 1 had so many"
+    assert [line for line in earlier if line not in today] == []
+
+
+def test_every_release_has_its_sample():
+    expected = {name.format(release) for name in FILES for release in range(1, RELEASE + 1)}
+    never_made = {"devices-1.tar.gz", "release-1-names.json"}
+    present = {file.name for file in STORED.iterdir()} - {"README.md"}
+    assert present == expected - never_made, "`make sample` writes that of the current version"
+
+
+def test_every_release_is_listed_and_the_last_is_this_program():
+    page = (ROOT / "docs" / "compatibility.md").read_text()
+    table = page.split("\n## Releases\n")[1].split("---|\n")[1].split("\n\n")[0]
+    rows = [[cell.strip() for cell in line.split("|")[1:]] for line in table.splitlines()]
+    assert [int(row[0]) for row in rows] == list(range(1, RELEASE + 1))
+    assert rows[-1][1] == VERSION == version("assent")
+
+
+def test_every_kind_of_format_is_described(today):
+    starts = (
+        "letter 1 HELLO: [protocol int",
+        "record roster: [",
+        "struct: {format ",
+        "sqlite: CREATE TABLE record (",
+        "sqlite: CREATE TABLE IF NOT EXISTS coin (",
+        "sqlite: CREATE TABLE IF NOT EXISTS head (",
+    )
+    assert [start for start in starts if not any(line.startswith(start) for line in today)] == []
+
+
+def test_schemas_are_found_in_any_string_literal():
+    source = '''
+A = """CREATE TABLE a
+    (x BLOB); CREATE INDEX i ON a (x);"""
+def migrate(run):
+    run("ALTER TABLE a ADD COLUMN y TEXT")
+    run(f"CREATE TABLE b (z CHECK (z < {LIMIT}))")
+    run("SELECT x FROM a")
+'''
+    assert sorted(schemas_in(source)) == [
+        "ALTER TABLE a ADD COLUMN y TEXT",
+        "CREATE INDEX i ON a (x)",
+        "CREATE TABLE a (x BLOB)",
+        "CREATE TABLE b (z CHECK (z < ?))",
+    ]
+
+
+def test_a_shape_has_nested_fields_in_their_order():
+    class Inner(Struct, array_like=True):
+        txid: bytes
+        vout: int = 0
+
+    class Outer(Struct):
+        coins: list[Inner]
+        labels: dict[str, str | None]
+
+    assert shape_of(Outer) == "{coins ([txid bytes, vout? int], ...), labels {str: str | none}}"
