@@ -1,6 +1,6 @@
 # The house's front door. `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
 
 # The environment is named for what it was made from: the lock, and the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -9,7 +9,13 @@ PY     := .venv/bin/python
 PIP    := $(PY) -m pip install --quiet --disable-pip-version-check --no-input
 # Tests start thousands of processes; without byte code each would compile the whole program.
 unexport PYTHONDONTWRITEBYTECODE
+# The official vectors are not ours to commit (docs/test-inputs.md). A clone without them runs its own, and says so.
+ifneq ($(wildcard ../shared/vectors/official),)
 VECTORS ?= ../shared/vectors
+else ifndef VECTORS
+VECTORS := tests/vectors
+NO_OFFICIAL := --no-official
+endif
 SEEDS ?= 1-100
 PYTEST_ARGS ?=
 # Tests of real processes wait for half of their time: five workers keep two cores busy.
@@ -17,12 +23,15 @@ WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2 + 1
 
 help:
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
-	@echo "make test         the whole test suite          (make test-fast: without the slow ones)"
+	@echo "make test         the whole test suite; it ends by naming the outside vectors and peers that it lacked"
+	@echo "make test-fast    the same without the tests marked slow"
+	@echo "make coverage     the whole test suite with coverage, as a table and in build/coverage/index.html"
 	@echo "make test-chain   a wallet's day on a real Bitcoin node, which needs Go to be built (make peers)"
 	@echo "make test-pyodide vectors and cryptography in the phone's Python   (make test-pyodide-fast: for CI)"
 	@echo "make browser      what the tests of the phone's page need besides Debian's chromium"
 	@echo "make check        ruff, mypy --strict, the floors of the house, the lock"
-	@echo "make conformance  VECTORS=DIR  run a directory of test vectors, one line at the end"
+	@echo "make conformance  our test vectors, and the official ones if present; VECTORS=DIR runs any directory"
+	@echo "make sample       store this version's data, commands, names and formats in tests/stored/releases"
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and liars, each audited; SEEDS=7 replays one"
 	@echo "make bench        CPU against the raw C calls, latency against its floor, memory, start"
 	@echo "make lock         resolve the dependencies anew into requirements.lock"
@@ -56,6 +65,17 @@ collect: $(READY)
 
 test-fast: $(READY)
 	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)
+
+# The report is written also when a test fails; the exit code is that of the tests.
+coverage: $(READY)
+	@rm -rf build/coverage && mkdir -p build/coverage
+	@export COVERAGE_FILE="$(CURDIR)/build/coverage/data"; \
+		$(PY) -m coverage run -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS); tests=$$?; \
+		$(PY) -m coverage combine --quiet && $(PY) -m coverage html --quiet && $(PY) -m coverage report && exit $$tests
+
+# REPLACE=1 overwrites the sample of a version that is not released yet.
+sample: $(READY)
+	@PYTHONPATH=.:tests $(PY) -m stored.make_sample $(if $(REPLACE),--replace)
 
 # A real Bitcoin node for the tests; without it they are skipped.
 PEERS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/assent/peers
@@ -111,7 +131,7 @@ test-pyodide-fast: phone
 	@PYTHONPATH=.:tests $(PY) -m in_pyodide "$(VECTORS)" --fast $(PYTEST_ARGS)
 
 conformance: $(READY)
-	@PYTHONPATH=.:tests $(PY) -m conformance "$(VECTORS)"
+	@PYTHONPATH=.:tests $(PY) -m conformance $(NO_OFFICIAL) "$(VECTORS)"
 
 simulate: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m simulator "$(SEEDS)"

@@ -16,6 +16,7 @@ from typing import Protocol
 
 NOT_READERS = {"__main__", "runner", "test_conformance", "vector_files"}
 SUFFIXES = {".json", ".csv"}
+NO_OFFICIAL = "outside vectors skipped: official vectors; see docs/test-inputs.md"
 
 Cases = list[tuple[str, Callable[[], None]]]
 
@@ -116,19 +117,29 @@ class Run:
         elif self.passed - before == len(found):
             self.out(f"ok {shown}: {len(found)}")
 
-    def directory(self, directory: Path) -> int:
-        """Run all files below a directory; the exit code is 0 only if something ran and nothing failed."""
+    def directory(self, directory: Path, *notes: str) -> int:
+        """Run all files below a directory; the exit code is 0 only if something ran and nothing failed.
+
+        The notes are printed just before the totals.
+        """
         try:
             for path in vector_files(directory):
                 self.file(path, str(path.relative_to(directory)))
         except OSError as unreadable:
             self.fail(str(unreadable.filename), NotReadable(unreadable.strerror or str(unreadable)))
+        for note in notes:
+            self.out(note)
         self.out(f"{self.passed} passed, {self.failed} failed")
         return 1 if self.failed or not self.passed else 0
 
 
 def main(arguments: Sequence[str]) -> int:
-    """`python -m conformance DIR`: 0 all passed, 1 something failed or nothing ran, 2 no such directory."""
+    """`python -m conformance DIR`: 0 all passed, 1 something failed or nothing ran, 2 no such directory.
+
+    With `--no-official` before DIR, the run says that it lacked the official vectors.
+    """
+    notes = [NO_OFFICIAL] if "--no-official" in arguments[:1] else []
+    arguments = arguments[len(notes) :]
     if len(arguments) != 1 or not arguments[0]:
         print("usage: make conformance VECTORS=DIR", file=sys.stderr)
         return 2
@@ -138,4 +149,4 @@ def main(arguments: Sequence[str]) -> int:
             f"conformance: {directory} is not a directory; say make conformance VECTORS=DIR", file=sys.stderr
         )
         return 2
-    return Run(readers(), lambda line: print(line, flush=True)).directory(directory)
+    return Run(readers(), lambda line: print(line, flush=True)).directory(directory, *notes)

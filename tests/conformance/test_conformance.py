@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from functools import partial
 from pathlib import Path
 
 import pytest
-from conformance.runner import Cases, Run, main, vector_files
+from conformance.runner import NO_OFFICIAL, Cases, Run, main, vector_files
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -124,3 +125,25 @@ def test_the_command_runs_the_real_readers(tmp_path: Path) -> None:
     )
     assert (done.returncode, done.stderr) == (1, "")
     assert done.stdout == "not run: foreign.json (no reader)\n0 passed, 0 failed\n"
+
+
+@pytest.mark.parametrize("has_official", [False, True])
+def test_make_takes_the_official_vectors_only_where_they_are(tmp_path: Path, has_official: bool) -> None:
+    clone = tmp_path / "clone"
+    clone.mkdir()
+    for name in ("Makefile", "pyproject.toml", "requirements.lock"):
+        shutil.copy(ROOT / name, clone)
+    if has_official:
+        (tmp_path / "shared" / "vectors" / "official").mkdir(parents=True)
+    command = ["make", "--dry-run", "--no-print-directory", "conformance"]
+    env = {"PATH": os.environ["PATH"]}
+    planned = subprocess.run(command, cwd=clone, env=env, capture_output=True, text=True, check=True).stdout
+    expected = ['"../shared/vectors"'] if has_official else ["--no-official", '"tests/vectors"']
+    assert planned.partition(" -m conformance ")[2].split() == expected
+
+
+def test_a_run_without_the_official_vectors_says_so_before_the_totals(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    main(["--no-official", str(tmp_path)])
+    assert capsys.readouterr().out.splitlines() == [NO_OFFICIAL, "0 passed, 0 failed"]

@@ -1,17 +1,11 @@
 """Every ChillDKG vector: our own sessions always, the official files where they are."""
 
-import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 from conformance.chilldkg import cases
-
-ROOT = Path(__file__).parents[2]
-OWN = ROOT / "tests" / "vectors" / "chilldkg.json"
-OFFICIAL = (
-    Path(os.environ.get("ASSENT_BIP_VECTORS", ROOT.parent / "shared" / "vectors" / "official")) / "chilldkg"
-)
+from conformance.vector_files import OWN, official, skip_without_official
 
 
 def read(path: Path) -> Iterator[object]:
@@ -21,13 +15,13 @@ def read(path: Path) -> Iterator[object]:
         yield pytest.param(thunk, id=f"{path.stem}: {name}")
 
 
-@pytest.mark.parametrize("run", list(read(OWN)))
+@pytest.mark.parametrize("run", list(read(OWN / "chilldkg.json")))
 def test_own_sessions(run: Callable[[], None]) -> None:
     run()
 
 
-@pytest.mark.skipif(not OFFICIAL.is_dir(), reason="set ASSENT_BIP_VECTORS to the BIPs' own vector files")
-@pytest.mark.parametrize("run", [case for path in sorted(OFFICIAL.glob("*.json")) for case in read(path)])
+@skip_without_official("chilldkg")
+@pytest.mark.parametrize("run", [case for path in official("chilldkg") for case in read(path)])
 def test_official(run: Callable[[], None]) -> None:
     run()
 

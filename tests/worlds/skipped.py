@@ -18,7 +18,7 @@ INPUTS = {
     "QR libraries": r"peers/qr",
     "zbar": r"zbar",
     "WebKit": r"IN WEBKIT",
-    "Chromium": r"BROWSER TEST",
+    "Chromium": r"BROWSER TEST|chromium|make browser|node is not installed",
     "the built phone page": r"make phone",
 }
 """The name of each input, and how to recognise the reason of a test that is skipped without it."""
