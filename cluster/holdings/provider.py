@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
 
-from cluster.errors import Misbehaviour, PeerError, Refused, UsageError
+from chain.dial import Dialer, is_onion
+from cluster.errors import Misbehaviour, PeerError, Refused, UsageError, one_line
 from cluster.state_store.config import address_of
 from cluster.state_store.protocol import StoreUnavailable
 from policy.profile.wording import sats
 from taproot import Invoice, PublicWallet, Swap, address_to_script
 from taproot.leaves import LEAF_VERSION
 from taproot.swaps import index_for, prove, refund_key
+
+if TYPE_CHECKING:
+    from cluster.state_store.http_line import HttpLine
 
 PATIENCE_S = 20.0
 MOST_BYTES = 64 * 1024
@@ -25,6 +31,44 @@ LEAST_BLOCKS, MOST_BLOCKS = 6, 12_960
 
 FEE_SATS, FEE_PERCENT = 10_000, 5
 """Likewise: an offer is not even kept whose fee is above both."""
+
+MAX_STATUS_BYTES = 256 * 1024
+"""A status may carry the whole lockup transaction in hex, and a standard one has up to 100 kvB."""
+
+MAX_TEXT = 200
+
+FAILED = frozenset({"invoice.failedToPay", "transaction.lockupFailed", "transaction.failed", "swap.expired"})
+"""The statuses with which a provider gives up a submarine swap."""
+
+PAID = frozenset({"invoice.paid", "transaction.claim.pending", "transaction.claimed"})
+"""The statuses with which a provider claims to have paid the invoice."""
+
+_ID = re.compile(r"[A-Za-z0-9_-]{1,128}")
+"""An id becomes a segment of a URL's path, so one with any other character is not kept."""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """A provider's id for a swap, and what it last said about it: an unproven claim, escaped and bounded.
+
+    `error` says why the request at `asked_s` got no status; `status` and `reason` are then those of an earlier one.
+    """
+
+    id: str = ""
+    status: str = ""
+    reason: str = ""
+    error: str = ""
+    asked_s: int = 0
+
+    @property
+    def says_failed(self) -> bool:
+        """Return True if the provider says that it will not pay the invoice."""
+        return self.status in FAILED
+
+    @property
+    def says_paid(self) -> bool:
+        """Return True if the provider says that it has paid the invoice."""
+        return self.status in PAID
 
 
 class _Leaf(Struct):
@@ -43,14 +87,24 @@ class _Offer(Struct, rename="camel"):
     claim_public_key: str
     timeout_block_height: int
     expected_amount: int
+    id: object = None
+
+
+class _Status(Struct, rename="camel"):
+    status: str
+    failure_reason: object = None
 
 
 class _No(Struct):
     error: str
 
 
-def ask_provider(url: str, invoice: Invoice, wallet: PublicWallet, height: int) -> tuple[Swap, int]:
-    """A proven swap, and how much is to be locked in it; `height` is the newest block.
+def ask_provider(
+    url: str, invoice: Invoice, wallet: PublicWallet, height: int, dialer: Dialer
+) -> tuple[Swap, int, str]:
+    """Return a proven swap, the amount to lock, and the provider's id for it ("" if it gives no usable one).
+
+    `height` is that of the newest block.
 
     Raises:
         PeerError: it does not answer, or not as a provider does.
@@ -60,6 +114,7 @@ def ask_provider(url: str, invoice: Invoice, wallet: PublicWallet, height: int) 
     index = index_for(invoice)
     said = _asked(
         url,
+        dialer,
         {
             "from": "BTC",
             "to": "BTC",
@@ -96,20 +151,60 @@ def ask_provider(url: str, invoice: Invoice, wallet: PublicWallet, height: int) 
         raise Misbehaviour(
             f"{url}: a false offer: {str(wrong)[:200]}; nothing was paid, take another provider"
         ) from None
-    return swap, said.expected_amount
+    return swap, said.expected_amount, said.id if isinstance(said.id, str) and _ID.fullmatch(said.id) else ""
 
 
-def _asked(url: str, wish: dict[str, str]) -> _Offer:
+def ask_status(url: str, last: Report, dialer: Dialer, timeout_s: float) -> Report:
+    """Return a swap's report with the provider's current status, or with the reason why there is none."""
+    try:
+        with closing(_connection(url, dialer, timeout_s)) as connection:
+            code, body = connection.get(f"/v2/swap/{last.id}", MAX_STATUS_BYTES)
+    except (StoreUnavailable, UsageError) as error:
+        return replace(last, error=_bounded(str(error)))
+    with suppress(msgspec.MsgspecError, ValueError, RecursionError):
+        if code != 200:
+            return replace(
+                last, error=f"HTTP {code}: “{_bounded(msgspec.json.decode(body, type=_No).error)}”"
+            )
+        answer = msgspec.json.decode(body, type=_Status)
+        reason = answer.failure_reason if isinstance(answer.failure_reason, str) else ""
+        return replace(last, status=_bounded(answer.status), reason=_bounded(reason), error="")
+    return replace(last, error=f"HTTP {code} without a status")
+
+
+def host_of(url: str) -> str:
+    """Return the host in a provider's URL; ValueError."""
+    return urlsplit(url).hostname or ""
+
+
+def _bounded(text: str) -> str:
+    return one_line(text[:MAX_TEXT])[:MAX_TEXT]
+
+
+def _connection(url: str, dialer: Dialer, timeout_s: float) -> HttpLine:
     from cluster.state_store.http_line import HttpLine
 
     try:
-        address = replace(address_of(url), path=urlsplit(url).path.rstrip("/").removesuffix("/v2"))
+        parts = urlsplit(url)
+        if parts.scheme == "http" and is_onion(host_of(url)):
+            # Tor authenticates an onion service by its name and encrypts the connection, so it needs no TLS.
+            address = replace(address_of(f"https{url[4:]}"), secure=False, port=parts.port or 80)
+        else:
+            address = address_of(url)
     except ValueError:
         raise UsageError(
             f"--provider {url[:80]}: write its https address, with a path if it has one"
         ) from None
+    return HttpLine(
+        replace(address, path=parts.path.rstrip("/").removesuffix("/v2")),
+        timeout_s=dialer.timeout_s(address.host, timeout_s),
+        connect=dialer.connect,
+    )
+
+
+def _asked(url: str, dialer: Dialer, wish: dict[str, str]) -> _Offer:
     try:
-        with closing(HttpLine(address, timeout_s=PATIENCE_S)) as line:
+        with closing(_connection(url, dialer, PATIENCE_S)) as line:
             headers = {"Content-Type": "application/json"}
             status, body = line.post("/v2/swap/submarine", msgspec.json.encode(wish), headers, MOST_BYTES)
     except StoreUnavailable as away:

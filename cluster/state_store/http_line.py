@@ -10,7 +10,7 @@ import io
 import socket
 import ssl
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -32,8 +32,19 @@ SLOWEST_BYTES_S = 32 * 1024
 class HttpLine:
     """Says one thing at a time; after anything unexpected it hangs up, and dials anew for the next."""
 
-    def __init__(self, address: Address, *, timeout_s: float, ca_file: Path | None = None) -> None:
-        """Nothing is dialled yet; ConfigError when the file of authorities cannot be read."""
+    def __init__(
+        self,
+        address: Address,
+        *,
+        timeout_s: float,
+        ca_file: Path | None = None,
+        connect: Callable[[str, int, float], socket.socket] | None = None,
+    ) -> None:
+        """Nothing is dialled yet; ConfigError when the file of authorities cannot be read.
+
+        `connect` takes host, port and timeout and opens the TCP connection, for example through a SOCKS proxy.
+        """
+        self._connect = connect
         self.address = address
         self._timeout_s = timeout_s
         self._line: http.client.HTTPConnection | None = None
@@ -47,17 +58,26 @@ class HttpLine:
 
     def post(self, path: str, body: bytes, headers: Mapping[str, str], max_reply: int) -> tuple[int, bytes]:
         """The status and body of the reply; StoreUnavailable when there is none in time, or it is too large."""
+        return self._request("POST", path, body, headers, max_reply)
+
+    def get(self, path: str, max_reply: int) -> tuple[int, bytes]:
+        """Send a GET request; returns and raises as `post`."""
+        return self._request("GET", path, None, {}, max_reply)
+
+    def _request(
+        self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], max_reply: int
+    ) -> tuple[int, bytes]:
         again = self._line is not None
-        deadline = time.monotonic() + self._timeout_s + len(body) / SLOWEST_BYTES_S
+        deadline = time.monotonic() + self._timeout_s + len(body or b"") / SLOWEST_BYTES_S
         try:
             try:
-                return self._post(path, body, headers, max_reply, deadline)
+                return self._exchange(method, path, body, headers, max_reply, deadline)
             except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
                 # A server closes a line that was idle; that this one is tried twice is harmless: versions tell.
                 if not again:
                     raise
                 self.close()
-                return self._post(path, body, headers, max_reply, deadline)
+                return self._exchange(method, path, body, headers, max_reply, deadline)
         except (OSError, http.client.HTTPException, ValueError) as error:
             self.close()
             raise StoreUnavailable(f"{self.address.url}: {_reason(error)}") from None
@@ -65,14 +85,20 @@ class HttpLine:
             self.close()
             raise
 
-    def _post(
-        self, path: str, body: bytes, headers: Mapping[str, str], max_reply: int, deadline: float
+    def _exchange(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None,
+        headers: Mapping[str, str],
+        max_reply: int,
+        deadline: float,
     ) -> tuple[int, bytes]:
         line = self._line if self._line is not None else self._dialled(deadline)
         assert line.sock is not None  # it was dialled
         line.sock.settimeout(max(0.001, deadline - time.monotonic()))
         line.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
-        line.request("POST", self.address.path + path, body=body, headers=dict(headers))
+        line.request(method, self.address.path + path, body=body, headers=dict(headers))
         reply = line.getresponse()
         try:
             data = _whole(reply, max_reply)
@@ -90,8 +116,15 @@ class HttpLine:
             line = http.client.HTTPSConnection(
                 self.address.host, self.address.port, timeout=timeout, context=self._tls
             )
-        line.connect()
         self._line = line
+        if self._connect is None:
+            line.connect()
+            return line
+        line.auto_open = 0  # http.client must never connect by itself: it would resolve the name
+        line.sock = self._connect(self.address.host, self.address.port, timeout)
+        line.sock.settimeout(max(0.001, deadline - time.monotonic()))
+        if self._tls is not None:
+            line.sock = self._tls.wrap_socket(line.sock, server_hostname=self.address.host)
         return line
 
     def close(self) -> None:

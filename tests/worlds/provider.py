@@ -18,10 +18,17 @@ from taproot import Network, OutPoint, TapLeaf, leaf_hash, script_to_address
 
 
 class Provider(ThreadingHTTPServer):
-    """`lie` changes what an offer is made from, and `answer` what is then said."""
+    """`lie` changes what an offer is made from, and `answer` what is then said.
 
-    def __init__(self, height):
+    `statuses` has the HTTP status and body of `GET /v2/swap/ID` by id; `asked` lists the paths of those requests.
+    """
+
+    def __init__(self, height, tls=None):
         super().__init__(("127.0.0.1", 0), _Handler)
+        if tls is not None:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.statuses, self.asked, self.answering = {}, [], threading.Event()
+        self.answering.set()
         self.url, self.height, self.offers = f"http://127.0.0.1:{self.server_port}", height, {}
         self.lie, self.answer = {}, lambda offer: (201, json.dumps(offer).encode())
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
@@ -46,6 +53,7 @@ class Provider(ThreadingHTTPServer):
             asked["invoice"],
             TapLeaf(leaf_hash(serialize(claim)), serialize(claim), control, (key[1:],), 1),
         )
+        self.says(str(len(self.offers)), "invoice.set")
         return {
             "id": str(len(self.offers)),
             "address": script_to_address(script, Network.REGTEST),
@@ -66,7 +74,11 @@ class Provider(ThreadingHTTPServer):
         invoice, leaf = self.offers[script]
         return claiming(script, leaf, OutPoint(lockup.txid, vout), sats, pay(invoice))
 
+    def says(self, swap_id, status, **more):
+        self.statuses[swap_id] = 200, json.dumps({"status": status, **more}).encode()
+
     def server_close(self):
+        self.answering.set()
         self.shutdown()
         super().server_close()
 
@@ -75,7 +87,16 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         is_swap = (self.path, asked["from"], asked["to"]) == ("/v2/swap/submarine", "BTC", "BTC")
-        status, body = self.server.answer(self.server.offer(asked)) if is_swap else (404, b"")
+        self._reply(*(self.server.answer(self.server.offer(asked)) if is_swap else (404, b"")))
+
+    def do_GET(self):
+        self.server.asked.append(self.path)
+        self.server.answering.wait()
+        swap_id = self.path.removeprefix("/v2/swap/")
+        unknown = 404, json.dumps({"error": f"could not find swap with id: {swap_id}"}).encode()
+        self._reply(*self.server.statuses.get(swap_id, unknown))
+
+    def _reply(self, status, body):
         with suppress(ConnectionError):
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from cluster.cli.clients import ClientCall
 from cluster.cli.lightning.offering import check_payable, facts_of, offer_for
 from cluster.cli.lightning.refunding import refunded
+from cluster.cli.lightning.status import POLL_S, provider_says, refresh_reports, what_next
 from cluster.cli.money.choice import drafted
 from cluster.cli.money.purse import Purse
 from cluster.cli.money.settle import begin, carry, understood
@@ -55,30 +56,53 @@ class InvoicePayment:
         """Go on until the receipt is there, or this long.
 
         Raises:
-            Waiting: the coins are locked, and the provider has not claimed them.
+            Waiting: the coins are locked, and no receipt is known yet.
             PeerError: the provider never paid, and the coins are on their way back.
         """
         end, found = time.monotonic() + wait_s, self.found
         known = found.swaps.of(self.invoice)
         if any(one.preimage for one in known):
             check_payable(found, self.invoice)
-        under_way = [one for one in known if found.swaps.state(found.followed(one)) is not SwapState.OFFERED]
+        under_way = [
+            one for one in map(found.followed, known) if found.swaps.state(one) is not SwapState.OFFERED
+        ]
+        # One preimage opens every swap for the invoice: a claim of any of them outweighs a refund of another.
+        under_way.sort(key=lambda one: not (one.preimage or found.swaps.claims_without_receipt(one)))
         one = under_way[0] if under_way else self._locked(wait_s)
         self._check_same(one)
         self.client.party.leave()
-        self.client.call.output.talk(f"swap {one.id}: the provider pays once the coins are in a block")
-        while not (one := found.followed(one)).preimage:
-            self._take_back(one, max(60, end - time.monotonic()))
-            if time.monotonic() >= end:
-                raise Waiting(
-                    f"swap {one.id}: no receipt yet; the same command goes on, and from block {one.swap.timeout:_} on "
-                    "it takes the coins back"
-                )
-            time.sleep(_LOOK_EVERY_S)
-            found.follow()
+        one = self._await_receipt(one, end)
         self.client.call.output.give(
             facts_of(found, one), f"paid; the receipt (preimage): {one.preimage.hex()}"
         )
+
+    def _await_receipt(self, one: Offered, end: float) -> Offered:
+        """Follow the chain until it shows the preimage. The provider's status is shown, and ends nothing."""
+        found, talk = self.found, self.client.call.output.talk
+        if found.swaps.state(one) is SwapState.OFFERED:
+            talk(f"swap {one.id}: the provider pays once the coins are in a block")
+        max_age_s, last_shown = 0, ""
+        while not (one := found.followed(one)).preimage:
+            if found.swaps.claims_without_receipt(one):
+                raise Waiting(f"swap {one.id}: {what_next(found, one)}")
+            self._take_back(one, max(60, end - time.monotonic()))
+            refresh_reports(found, [one], max_age_s=max_age_s)
+            max_age_s, says = POLL_S, provider_says(found, one)
+            has_failed = found.swaps.report(one).says_failed
+            news = f"{says}; {what_next(found, one)}" if has_failed else says
+            if time.monotonic() >= end:
+                if has_failed:
+                    raise Waiting(f"swap {one.id}: {news}")
+                raise Waiting(
+                    f"swap {one.id}: no receipt yet; {f'{says}; ' if says else ''}the same command goes on, "
+                    f"and from block {one.swap.timeout:_} on it takes the coins back"
+                )
+            if says and says != last_shown:
+                talk(f"swap {one.id}: {news}")
+            last_shown = says
+            time.sleep(_LOOK_EVERY_S)
+            found.follow()
+        return one
 
     def _locked(self, wait_s: float) -> Offered:
         """The swap whose lockup is signed and sent."""
@@ -111,5 +135,6 @@ class InvoicePayment:
         ):
             back = refunded(self.client, found, one, locked, self.rate, wait_s)
             raise PeerError(
-                f"the provider did not claim the coins in time; they come back by {back.txid_hex}"
+                f"the provider did not claim the coins in time; do not pay again before `assent swap show {one.id}` "
+                f"says refunded; they come back by {back.txid_hex}"
             )

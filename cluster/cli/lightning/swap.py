@@ -15,13 +15,15 @@ from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.clients import as_client
 from cluster.cli.lightning.invoice import invoice_of
-from cluster.cli.lightning.offering import every_swap, facts_of, lines_of, offer_for
+from cluster.cli.lightning.offering import every_swap, facts_of, lines_of, offer_for, state_of
 from cluster.cli.lightning.refunding import refunded
+from cluster.cli.lightning.status import provider_says, refresh_reports, what_next
 from cluster.cli.lightning.taking import take
 from cluster.cli.money.purse import Known, Purse, known_wallet, purse
 from cluster.cli.money.terms import rate_of
 from cluster.cli.values import duration_s
 from cluster.errors import ChainError, UsageError, Waiting
+from cluster.holdings.states import SwapState
 from cluster.holdings.swaps import Offered, locked_by
 from cluster.settings.brought import read_brought
 from policy.profile.wording import sats
@@ -63,13 +65,22 @@ def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
 def listed(call: Call, *, wallet: str) -> None:
     """List the swaps of a wallet, the newest last."""
     with _purse(call, wallet) as found:
-        swaps, known = found.swaps, every_swap(found)
-        lines = [
-            f"{one.id}  {swaps.state(one):8}  {sats(one.sats)} for node:{one.swap.invoice.payee.hex()}"
-            + (f"  (coins can come back from block {one.swap.timeout:_} on)" if swaps.locked(one) else "")
-            for one in known
-        ]
+        known = every_swap(found)
+        refresh_reports(found, known)
+        lines = [line for one in known for line in _list_entry(found, one)]
         call.output.give({"swaps": [facts_of(found, one) for one in known]}, "\n".join(lines) or "no swaps")
+
+
+def _list_entry(found: Purse, one: Offered) -> Iterator[str]:
+    swaps = found.swaps
+    yield f"{one.id}  {state_of(found, one):8}  {sats(one.sats)} for node:{one.swap.invoice.payee.hex()}" + (
+        f"  (coins can come back from block {one.swap.timeout:_} on)" if swaps.locked(one) else ""
+    )
+    if says := provider_says(found, one):
+        yield f"  {says}"
+    is_failed = swaps.state(one) is SwapState.LOCKED and swaps.report(one).says_failed
+    if is_failed or swaps.claims_without_receipt(one):
+        yield f"  {what_next(found, one)}"
 
 
 @swap.command()
@@ -79,7 +90,9 @@ def listed(call: Call, *, wallet: str) -> None:
 def show(call: Call, *, wallet: str, name: str) -> None:
     """Show one swap, with its receipt once it is paid."""
     with _purse(call, wallet) as found:
-        _give(found, found.followed(found.swaps.named(name)))
+        one = found.followed(found.swaps.named(name))
+        refresh_reports(found, [one])
+        _give(found, one)
 
 
 @swap.command()
@@ -148,6 +161,8 @@ def _locked(found: Purse, one: Offered, given: list[Seen]) -> dict[OutPoint, int
     locked = named if given else found.swaps.locked(one)
     if not locked and found.source is None and not given:
         raise ChainError(f"no word from the chain: {found.trouble}; --lockup and --fee do without it")
+    if not locked and found.swaps.claims_without_receipt(one):
+        raise ChainError(f"swap {one.id} has nothing to refund: {what_next(found, one)}")
     if not locked:
         raise ChainError(
             f"no block has coins that are locked in swap {one.id}: it is {found.swaps.state(one)}"
