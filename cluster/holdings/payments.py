@@ -10,6 +10,7 @@ from sqlite3 import Connection
 
 from cluster.errors import StateError
 from cluster.holdings.book import Book
+from cluster.holdings.intention import Intention, Purpose
 from cluster.holdings.states import OnChain
 from cluster.letters.offline import TRIP_MS
 from taproot import Invoice, OutPoint, Payment
@@ -44,31 +45,26 @@ TRIP_S = TRIP_MS // 1000
 
 
 def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
-    """What makes two commands the same payment: who gets how much."""
-    each = sorted(f"{one.script.hex()}:{'all' if everything else one.amount_sats}" for one in paid)
-    return intention("pay", *each, leaf=leaf)
+    """Return the stored intention of a payment on the chain."""
+    return str(Intention.to_pay(paid, everything=everything, leaf=leaf))
 
 
 def meant_by(invoice: Invoice) -> str:
-    """The same for an invoice, whichever provider is asked."""
-    return f"invoice {invoice.payment_hash.hex()}"
-
-
-def intention(*words: str, leaf: str) -> str:
-    """What is meant, in words that are the same for the same payment; the recovery leaf stands at the end."""
-    return " ".join([*words, *([f"leaf:{leaf}"] if leaf else [])])
+    """Return the stored intention of the payment of an invoice."""
+    return str(Intention.to_pay_invoice(invoice))
 
 
 def leaf_of(meant: str) -> str:
-    """The recovery leaf by which that spends; empty for the ordinary way."""
-    return meant.partition(" leaf:")[2]
+    """Return the recovery leaf of a stored intention; empty for the ordinary way."""
+    return Intention.parse(meant).leaf
 
 
 @dataclass(frozen=True, slots=True)
 class Begun:
     """One payment: what was meant, the PSBT that the nodes are asked to sign, and its transaction's id.
 
-    `replaces` is the transaction whose place it takes; empty for a first one.
+    `replaces` is the transaction whose place it takes; empty for a first one. `intention` is the stored text, to be
+    used as a key only; `meant` is what it says.
     """
 
     number: int
@@ -81,9 +77,14 @@ class Begun:
     why: str
 
     @property
+    def meant(self) -> Intention:
+        """Its intention, parsed."""
+        return Intention.parse(self.intention)
+
+    @property
     def leaf(self) -> str:
-        """As `leaf_of`."""
-        return leaf_of(self.intention)
+        """The recovery leaf by which it spends; empty for the ordinary way."""
+        return self.meant.leaf
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,8 +229,9 @@ class Payments:
             "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > iif(number IN offline, ?, ?))"
         )
         found = self._those(query + " ORDER BY number", State.SIGNED.value, *_being_asked())
-        cancels = self._book.rows("SELECT replaces FROM payment WHERE intention LIKE 'cancel %'")
-        wanted = (one for one in found if (one.txid,) not in cancels)
+        replacements = self._book.rows("SELECT replaces, intention FROM payment WHERE replaces <> x''")
+        cancelled = {txid for txid, text in replacements if Intention.parse(text).purpose is Purpose.CANCEL}
+        wanted = (one for one in found if one.txid not in cancelled)
         return [
             one
             for one in wanted
@@ -248,7 +250,7 @@ class Payments:
             " ORDER BY number DESC",
             *(txid, State.ASKED.value, txid, State.SIGNED.value),
         )
-        return next((one for one in found if one.intention.startswith("cancel ") == cancels), None)
+        return next((one for one in found if (one.meant.purpose is Purpose.CANCEL) == cancels), None)
 
     def _newest(self) -> int:
         return int(self._book.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -10,17 +11,18 @@ import click
 from chain.source import Seen
 from cluster.cli.book import wallet_of
 from cluster.cli.call import Call, common, passphrase_options
-from cluster.cli.clients import as_client
+from cluster.cli.clients import ClientCall, as_client
 from cluster.cli.money.choice import enough
 from cluster.cli.money.purse import Known, Purse, purse
-from cluster.cli.money.settle import begin, settle
+from cluster.cli.money.settle import begin, settle, understood
 from cluster.cli.money.terms import rate_of, terms_of
 from cluster.cli.values import duration_s
-from cluster.errors import UsageError
+from cluster.errors import Refused, UsageError
 from cluster.holdings.book import Moved
-from cluster.holdings.payments import intention
-from policy.profile.wording import shown
-from taproot import Coin, Payment
+from cluster.holdings.intention import Intention, Purpose
+from cluster.holdings.payments import Begun, State
+from policy.profile.wording import place, sats, shown
+from taproot import CHANGE, Coin, Payment, Spend
 from taproot.choose import Draft, Terms, send_all, spend_with
 
 __all__ = ["bump", "cancel", "consolidate"]
@@ -80,6 +82,23 @@ def _bumped(found: Purse, old: _Waiting, terms: Terms, *, everything: bool) -> D
     return spend_with(terms, old.coins, spare, old.payments)
 
 
+def _check_payees(old: _Waiting, replacement: Spend) -> None:
+    """Raise Refused if a replacement pays anybody more than `old` does. This must not rest on the intention."""
+    left: Counter[bytes] = Counter()
+    for payment in old.payments:
+        left[payment.script] += payment.amount_sats
+    for output in replacement.outputs:
+        if output.path is not None and output.path.branch == CHANGE:
+            continue
+        if output.amount_sats > left[output.script_pubkey]:
+            raise Refused(
+                f"the replacement would pay {sats(output.amount_sats)} to {place(output)}, more than the "
+                f"{sats(left[output.script_pubkey])} of the payment that it replaces, so it was dropped; "
+                "run the command again for a new draft"
+            )
+        left[output.script_pubkey] -= output.amount_sats
+
+
 def _check_alone(found: Purse, old: _Waiting) -> None:
     """Replacing a transaction undoes what hangs on it: no later payment to others may."""
     hanging = found.book.hanging_on(old.txid) - {old.txid}
@@ -102,7 +121,7 @@ def _check_alone(found: Purse, old: _Waiting) -> None:
 @click.option("--wait", default="10m", show_default=True, help="How long to follow it.")
 def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str) -> None:
     """Make a payment faster that waits for a block (the newest, or TXID): the same again, with a higher fee."""
-    _replace(call, "bump", txid, wallet, (fee, within), duration_s(wait, "--wait"))
+    _replace(call, Purpose.BUMP, txid, wallet, (fee, within), duration_s(wait, "--wait"))
 
 
 @click.command()
@@ -120,36 +139,55 @@ def cancel(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: s
 
     It works only while no miner has taken the payment: look at what this command says in the end.
     """
-    _replace(call, "cancel", txid, wallet, (fee, within), duration_s(wait, "--wait"))
+    _replace(call, Purpose.CANCEL, txid, wallet, (fee, within), duration_s(wait, "--wait"))
 
 
-def _replace(call: Call, what: str, txid: str, wallet: str, speed: tuple[str, int], wait_s: int) -> None:
+def _replace(
+    call: Call, purpose: Purpose, txid: str, wallet: str, speed: tuple[str, int], wait_s: int
+) -> None:
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
         with purse(call, client.party.place, known, client.party) as found:
             old = _waiting(found, txid)
-            begun = found.payments.replacing(old.txid, cancels=what == "cancel")
+            begun = found.payments.replacing(old.txid, cancels=purpose is Purpose.CANCEL)
             if begun is None:
-                _check_alone(found, old)
-                paid = found.payments.of(old.txid)
-                leaf = "" if paid is None else paid.leaf
-                offline = paid is not None and found.payments.is_offline(paid)
-                terms = terms_of(found, rate_of(found, *speed), leaf, offline=offline)
-                # A bumped payment is the same payment still.
-                meant = (
-                    intention(what, old.txid.hex(), leaf=leaf)
-                    if paid is None or what == "cancel"
-                    else paid.intention
-                )
-                with enough(found, old.coins):
-                    if what == "bump":
-                        draft = _bumped(found, old, terms, everything=":all" in meant)
-                    else:
-                        draft = send_all(terms, old.coins, terms.wallet.script(terms.change))
-                begun = begin(client, found, meant, _dearer(old, terms, draft), replaces=old.txid)
-                if offline:
-                    found.payments.note_offline(begun)
+                begun = _begin_replacement(client, found, old, purpose, speed)
+            elif begun.state is State.ASKED:
+                _check_resumed(client, found, old, begun)
             settle(client, found, begun, wait_s=wait_s)
+
+
+def _begin_replacement(
+    client: ClientCall, found: Purse, old: _Waiting, purpose: Purpose, speed: tuple[str, int]
+) -> Begun:
+    _check_alone(found, old)
+    paid = found.payments.of(old.txid)
+    leaf = "" if paid is None else paid.leaf
+    offline = paid is not None and found.payments.is_offline(paid)
+    terms = terms_of(found, rate_of(found, *speed), leaf, offline=offline)
+    meant = Intention(purpose, (old.txid.hex(),), leaf)
+    if paid is not None and purpose is Purpose.BUMP:
+        meant = paid.meant  # a bumped payment is still the same payment
+    with enough(found, old.coins):
+        if purpose is Purpose.BUMP:
+            draft = _bumped(found, old, terms, everything=meant.sweeps)
+        else:
+            draft = send_all(terms, old.coins, terms.wallet.script(terms.change))
+    draft = _dearer(old, terms, draft)
+    _check_payees(old, understood(client, found, draft.psbt, leaf).spend)
+    begun = begin(client, found, str(meant), draft, replaces=old.txid)
+    if offline:
+        found.payments.note_offline(begun)
+    return begun
+
+
+def _check_resumed(client: ClientCall, found: Purse, old: _Waiting, begun: Begun) -> None:
+    """Drop a stored replacement that overpays: an earlier release may have drafted one."""
+    try:
+        _check_payees(old, understood(client, found, begun.psbt, begun.leaf).spend)
+    except Refused as refused:
+        found.payments.move(begun.number, State.FAILED, str(refused))
+        raise
 
 
 @click.command()
@@ -168,7 +206,8 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
         with purse(call, client.party.place, known, client.party) as found:
-            begun = found.payments.open("consolidate")
+            meant = str(Intention(Purpose.CONSOLIDATE))
+            begun = found.payments.open(meant)
             if begun is None:
                 terms = terms_of(found, rate_of(found, fee, within))
                 free = terms.worth([one.coin for one in found.free()])
@@ -177,5 +216,5 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
                     raise UsageError("there are no two coins that are worth joining at this fee")
                 with enough(found, coins):
                     draft = send_all(terms, coins, terms.wallet.script(terms.change))
-                begun = begin(client, found, "consolidate", draft)
+                begun = begin(client, found, meant, draft)
             settle(client, found, begun, wait_s=wait_s)
