@@ -205,7 +205,7 @@ class PersonLine(_Line):
 
     def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
         """As a client's, or to the gatherer of a rescue alone; StateError when a record makes no sense."""
-        self._party = party
+        self._party, self.place = party, party.place
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(

@@ -104,6 +104,11 @@ class DataDir:
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
 
     @property
+    def shown_file(self) -> Path:
+        """The ids that a person's device has shown."""
+        return self.path / "shown-ids"
+
+    @property
     def backup_dir(self) -> Path:
         """Recovery data and descriptors, to be copied elsewhere."""
         return self.path / "backup"

@@ -44,6 +44,18 @@ def look(cluster: LocalCluster, name: str, words: tuple[str, ...] = ("requests",
     raise AssertionError("nothing was listed")
 
 
+def check_a_prefix_of_two_shown_ids_is_refused(cluster: LocalCluster, request_id: str) -> None:
+    """Ann was also shown a request with the same first eight digits, which the coordinator no longer lists."""
+    [file] = (cluster.root / "ann").glob("*/shown-ids")
+    listed = bytes.fromhex(request_id)
+    assert file.read_bytes() == listed
+    hidden = listed[:4] + bytes(byte ^ 0xFF for byte in listed[4:])
+    file.write_bytes(hidden)
+    done = cluster.run("ann", "approve", request_id[:8], "--yes", passphrase=True)
+    assert done.code == 2, done
+    assert hidden.hex() in str(done)
+
+
 def test_two_people_on_their_own_devices(tmp_path: Path) -> None:
     profiles = dict.fromkeys(("home", "phone", "offline"), POLICY)
     with WarmCluster(tmp_path / "c", profiles, kdf_memory_mib=19, people=PEOPLE) as cluster:
@@ -61,6 +73,7 @@ def test_two_people_on_their_own_devices(tmp_path: Path) -> None:
             request = look(cluster, "ann")
             assert (request["sent_sats"], request["fee_sats"], request["client"]) == (40_000, 500, CLIENT)
             if answer == "approve":
+                check_a_prefix_of_two_shown_ids_is_refused(cluster, str(request["id"]))
                 assert (
                     cluster.run("ann", "approve", str(request["id"])[:12], "--yes", passphrase=True).code == 0
                 )

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.cli.call import Call
 from cluster.cli.people import LOOK_S, as_person, find_shown
 from cluster.cli.policy.shown import change_shown, confirm
+from cluster.cli.shown_ids import store_shown
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
 from cluster.letters.states import ChangeState
@@ -39,6 +40,7 @@ def show_changes(call: Call) -> None:
             views |= seen.views
             unread |= seen.unread
         _need_list(line)
+        store_shown(line.place, views)
         found = [_facts(view, line, roster) for view in views.values()]
         unread = {one: code for one, code in unread.items() if one not in views}
     shown = [change_shown(change) for change in found]
