@@ -33,12 +33,6 @@ def is_about_swap(fields: Map) -> bool:
     return not fields.keys().isdisjoint((INVOICE, PROVIDER, INDEX, HEIGHT, TERMS))
 
 
-def invoices_in(psbt: bytes) -> tuple[bytes, ...]:
-    """What each output names as its invoice, unread; nothing where no output names one."""
-    named = tuple(one.get(INVOICE, b"") for one in read_frame(psbt).outputs) if INVOICE in psbt else ()
-    return named if any(named) else ()
-
-
 def with_proofs(
     psbt: bytes, wallet: PublicWallet, swaps: Mapping[int, Swap], height: int, receipts: Sequence[bytes] = ()
 ) -> bytes:

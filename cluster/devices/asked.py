@@ -85,21 +85,24 @@ def _take(record: Record, wallets: Mapping[bytes, Wallet], found: dict[bytes, As
 
 
 def same_request(before: Iterable[Asked], subject: Subject, wall_ms: int) -> Asked | None:
-    """The same spend, asked for before and signed, by all or by all nodes; or still alive.
+    """Return the earlier request with the same PSBT that is signed, by all or by all nodes, or still alive.
 
-    With outsiders' nonces it is known by these alone, for ever: they serve one request, and one file goes out.
+    Another PSBT of the same transaction is another request: the nodes would judge what the user was not shown. The one
+    exception protects a co-signer's key: once its nonces were signed with, only that result is ever given out.
     """
     # Of two commands that waited for one request, one may have given it up and the other heard of its signature.
     going_on = (asked for asked in before if asked.signed is not None or not asked.closed)
     mine = [asked for asked in going_on if asked.subject.spend_id == subject.spend_id]
     committed = [asked for asked in mine if asked.subject.offers.pubnonces & subject.offers.pubnonces]
+    psbt_id = subject.psbt_id
     alike = [
         asked
         for asked in mine
-        if (asked.subject.note, asked.subject.intent) == (subject.note, subject.intent)
+        if (asked.subject.psbt_id, asked.subject.note, asked.subject.intent)
+        == (psbt_id, subject.note, subject.intent)
     ]
     same = committed or [asked for asked in alike if asked.subject.offers == subject.offers]
     signed = [asked for asked in (*alike, *committed) if asked.signed is not None]
     went_out = [asked for asked in same if asked.parts]
-    alive = [asked for asked in same if asked.expires_at_ms > wall_ms]
+    alive = [asked for asked in same if asked.expires_at_ms > wall_ms and asked.subject.psbt_id == psbt_id]
     return next(iter((*reversed(signed), *went_out, *reversed(alive))), None)

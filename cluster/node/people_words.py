@@ -1,8 +1,8 @@
 """What people of the roster said of spends, as one node keeps it: the newest word of each, and how long it counts.
 
 A word is newer by the time at which its person said it, which they signed; so nobody who carries letters can bring
-back an older one. A no stands for the spend until the same person says yes; a yes counts no longer than its letter
-says, nor than the request it was given to.
+back an older one. A no stands for the spend until the same person says yes. A yes counts only for the PSBT that was
+shown, and no longer than its letter says, nor than the request it was given to.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ MAX_WORDS = 64
 class Stated:
     """The newest word of one person about one spend; `count` says how many they have said, this one included.
 
-    `freezes` is how often the wallet had been frozen when it was said; `invoices` are those of its request.
+    `freezes` is how often the wallet had been frozen when it was said; `psbt_id` is that of its request.
+    `rejection` is an earlier no to another PSBT of the spend, which this yes lifts for its own PSBT only.
     """
 
     word: PersonWord
@@ -30,7 +31,13 @@ class Stated:
     count: int
     letter: Letter
     freezes: int
-    invoices: tuple[bytes, ...]
+    psbt_id: bytes
+    rejection: Stated | None
+
+    @property
+    def standing_no(self) -> Stated | None:
+        """The no that holds for the spend's other PSBTs, if there is one."""
+        return self.rejection if self.word.yes else self
 
 
 class PeopleWords:
@@ -49,7 +56,7 @@ class PeopleWords:
         return {
             spend_id
             for spend_id, stated in self._stated.items()
-            if any(not one.word.yes for one in stated.values())
+            if any(one.standing_no is not None for one in stated.values())
         }
 
     def forget(self, spend_id: bytes) -> None:
@@ -68,17 +75,13 @@ class PeopleWords:
         return (body.said_at_ms, not body.yes) > (old.said_at_ms, not old.word.yes)
 
     def keep(
-        self,
-        letter: Letter,
-        policy_ms: int,
-        request_until_ms: int,
-        freezes: int,
-        invoices: tuple[bytes, ...] = (),
+        self, letter: Letter, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
         """Keep a word that is news: by the policy's clock since then, and a yes no longer than its request."""
         body, header = letter.body, letter.header
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, header.sender)
+        rejection = old.standing_no if old is not None and body.yes else None
         self._stated.setdefault(body.spend_id, {})[header.sender] = Stated(
             PersonWord(header.sender, body.yes, policy_ms),
             body.said_at_ms,
@@ -86,7 +89,8 @@ class PeopleWords:
             1 if old is None else old.count + 1,
             letter,
             freezes,
-            invoices,
+            psbt_id,
+            rejection if rejection is not None and rejection.psbt_id != psbt_id else None,
         )
 
     def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedLetter, ...]:
@@ -95,19 +99,17 @@ class PeopleWords:
         return tuple(one.letter.signed for one in stated if one.letter.header.request_id == request_id)
 
     def of(
-        self, spend_id: bytes, wall_ms: int, *, begun: bool, freezes: int, invoices: tuple[bytes, ...] = ()
+        self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
     ) -> tuple[PersonWord, ...]:
-        """What counts of a spend now; one that is `begun`, as it may be signed already, ends under the same words.
+        """Return what counts now for one PSBT of a spend. A yes must have come after so many `freezes` of the wallet.
 
-        A yes must have come after so many `freezes` of the wallet, and to a request with these `invoices`.
+        A request that is `begun` may be signed already, so it ends under the same words.
         """
+        newest = self._stated.get(spend_id, {}).values()
+        counting = (stated if stated.psbt_id == psbt_id else stated.standing_no for stated in newest)
         return tuple(
             stated.word
-            for stated in self._stated.get(spend_id, {}).values()
-            if not stated.word.yes
-            or (
-                stated.freezes >= freezes
-                and stated.invoices == invoices
-                and (begun or wall_ms <= stated.until_ms)
-            )
+            for stated in counting
+            if stated is not None
+            and (not stated.word.yes or (stated.freezes >= freezes and (begun or wall_ms <= stated.until_ms)))
         )

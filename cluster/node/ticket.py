@@ -27,13 +27,13 @@ from cluster.letters.kinds import (
 )
 from cluster.machine.turn import Turn
 from cluster.node.vault import Batch
-from cluster.records.journal import JudgedKept, SignedKept
+from cluster.records.journal import JudgedKept, SignedKept, WaitKept
 from cluster.requests.approvals import VERDICT_LIFE_MS
+from cluster.requests.psbt_id import psbt_id
 from cluster.requests.shelf import MAY_BE_SIGNED, Trace, used_up
 from cluster.requests.subject import Subject, understand
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts
-from taproot.swap_fields import invoices_in
 
 
 class State(StrEnum):
@@ -70,7 +70,9 @@ class Ticket:
     batches: dict[bytes, Batch] = field(default_factory=dict)
     orders: Counter[bytes] = field(default_factory=Counter)
     final: HeldFinal | None = None
+    early_wait: WaitKept | None = None
     _subject: Subject | None = None
+    _psbt_id: bytes = b""
 
     @property
     def subject(self) -> Subject:
@@ -89,10 +91,12 @@ class Ticket:
         return self.letter.signed
 
     @property
-    def invoices(self) -> tuple[bytes, ...]:
-        """Those that its PSBT names. People are shown them, and the spend id does not cover them."""
-        assert isinstance(self.letter.body, Request)
-        return invoices_in(self.letter.body.psbt)
+    def psbt_id(self) -> bytes:
+        """As `Subject.psbt_id`, without reading the PSBT as a spend."""
+        if not self._psbt_id:
+            assert isinstance(self.letter.body, Request)
+            self._psbt_id = psbt_id(self.wallet, self.letter.body.leaf, self.letter.body.psbt)
+        return self._psbt_id
 
     @property
     def wallet_id(self) -> bytes:

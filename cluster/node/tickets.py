@@ -6,7 +6,7 @@ What has ended is kept as a trace (`cluster/node/ticket.py`).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge, Judgement, OwnerWord, Words
 from cluster.letters.codec import BadLetter, Letter, header_of, stored_letter
@@ -27,6 +27,7 @@ from cluster.machine.turn import Turn
 from cluster.node.commitments import Commitments
 from cluster.node.people_words import PeopleWords
 from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
+from cluster.node.waits import Waits
 from cluster.records.chain import Body
 from cluster.records.held import SessionKept
 from cluster.records.journal import (
@@ -60,20 +61,22 @@ MAX_NOTICES = 20
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """The owner's word on a spend, a no for good, a yes until its request expires; and the freezes before it."""
+    """The owner's newest answer about a spend: a no for good, a yes for one PSBT until its request expires.
+
+    `freezes` counts the freezes before it. `rejection` is an earlier no to another PSBT of the spend, which this yes
+    lifts for its own PSBT only.
+    """
 
     word: OwnerWord
     until_ms: int
     freezes: int
-    invoices: tuple[bytes, ...]
+    psbt_id: bytes
+    rejection: Said | None
 
-
-@dataclass(slots=True)
-class Waiting:
-    """Since when, by the policy clock, a spend waits, and for which requests: it ends with the last of them."""
-
-    since_ms: int
-    requests: set[bytes] = field(default_factory=set)
+    @property
+    def standing_no(self) -> Said | None:
+        """The no that holds for the spend's other PSBTs, if there is one."""
+        return self.rejection if self.word.yes else self
 
 
 class Tickets(Shelf[Ticket, TicketTrace]):
@@ -88,7 +91,7 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         self.commitments = Commitments()
         self._answers: dict[bytes, Said] = {}
         self._spoken_of: dict[bytes, bytes] = {}
-        self._waits: dict[bytes, Waiting] = {}
+        self._waits = Waits()
         self._told: dict[tuple[bytes, str], None] = {}
 
     def live(self) -> list[Ticket]:
@@ -134,19 +137,19 @@ class Tickets(Shelf[Ticket, TicketTrace]):
 
         A yes must not outlive the request that was shown: a client could keep it and have a forgotten payment
         made a year later. What may be signed already is finished under the yes it began with. Nor must a yes outlive
-        a freeze: a theft that was stopped by it would only have to be asked for again. And a yes holds only with the
-        invoices that were shown: without its proof the same lockup would escape every rule about swaps.
+        a freeze: a theft that was stopped by it would only have to be asked for again. And a yes holds only for the
+        PSBT that was shown: without its proof, for example, the same lockup would escape every rule about swaps.
         """
-        spend_id, freezes, invoices = ticket.subject.spend_id, self._since(ticket), ticket.invoices
+        spend_id, freezes, psbt_id = ticket.subject.spend_id, self._since(ticket), ticket.psbt_id
         begun = ticket.state is State.MAY_BE_SIGNED
         said = self._answers.get(spend_id)
+        if said is not None and said.psbt_id != psbt_id:
+            said = said.standing_no
         stands = said is not None and (
-            not said.word.yes
-            or (said.freezes >= freezes and said.invoices == invoices and (begun or wall_ms <= said.until_ms))
+            not said.word.yes or (said.freezes >= freezes and (begun or wall_ms <= said.until_ms))
         )
-        people = self.people.of(spend_id, wall_ms, begun=begun, freezes=freezes, invoices=invoices)
-        wait = self._waits.get(spend_id)
-        since_ms = None if wait is None else wait.since_ms
+        people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
+        since_ms = self._waits.since_ms(spend_id, ticket)
         return Words(said.word if said is not None and stands else None, people, since_ms)
 
     def _since(self, ticket: Ticket) -> int:
@@ -160,15 +163,8 @@ class Tickets(Shelf[Ticket, TicketTrace]):
 
     def starts_waiting(self, ticket: Ticket) -> bool:
         """Whether its judgement lets it wait, and nothing waited for before."""
-        return ticket.judgement.decision is Decision.WAIT and ticket.subject.spend_id not in self._waits
-
-    def _stops_waiting(self, spend_id: bytes, request_id: bytes) -> None:
-        """A delay that runs where nobody can see and cancel the request is none: who asks anew waits anew."""
-        wait = self._waits.get(spend_id)
-        if wait is not None:
-            wait.requests.discard(request_id)
-            if not wait.requests:
-                del self._waits[spend_id]
+        waits = ticket.judgement.decision is Decision.WAIT
+        return waits and self._waits.since_ms(ticket.subject.spend_id, ticket) is None
 
     def untold(self, ticket: Ticket) -> tuple[str, ...]:
         """What the owner is to be told of a request and was not told yet."""
@@ -192,8 +188,8 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         kept |= {spend_id for i, spend_id in self._spoken_of.items() if i in self.whole}
         since_ms = wall_ms - self.kept_ms
         kept |= {self._spend_of(one) for one in self.ended.values() if one.expires_at_ms >= since_ms}
-        kept |= {spend_id for spend_id, said in self._answers.items() if not said.word.yes}
-        kept |= self.people.refused | self._waits.keys()
+        kept |= {spend_id for spend_id, said in self._answers.items() if said.standing_no is not None}
+        kept |= self.people.refused | self._waits.spend_ids
         told = {request_id for request_id, _ in list(self._told)[-MAX_NOTICES:]}
         kept |= {self._spend_of(one) for i, one in self.ended.items() if i in told}
         self.chosen = frozenset(i for i, one in self.ended.items() if self._spend_of(one) not in kept)
@@ -208,7 +204,7 @@ class Tickets(Shelf[Ticket, TicketTrace]):
             case RequestKept(request=word) | PersonSaidKept(word=word):
                 request_id = header_of(word.letter).request_id
             case WaitKept(spend_id=spend_id):
-                return spend_id in self._waits
+                return spend_id in self._waits.spend_ids
             case SessionKept() if self.commitments.needs(entry):
                 return True
             case (
@@ -252,12 +248,9 @@ class Tickets(Shelf[Ticket, TicketTrace]):
                 freezes = self._judge.holds.count_at(wallet_id, letter.body.said_at_ms)
                 ticket = self.whole[letter.header.request_id]
                 self._spoken_of[ticket.request_id] = letter.body.spend_id
-                self.people.keep(letter, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.invoices)
-            case WaitKept(spend_id=spend_id, since_ms=since_ms):
-                waiting = {
-                    one.request_id for one in self.live() if one.judged and one.judged.spend_id == spend_id
-                }
-                self._waits[spend_id] = Waiting(since_ms, waiting)
+                self.people.keep(letter, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.psbt_id)
+            case WaitKept():
+                self._waits.start(entry, self.live())
             case NoticeKept(request_id=request_id, text=text):
                 self._told[request_id, text] = None
             case SignedKept():
@@ -306,8 +299,7 @@ class Tickets(Shelf[Ticket, TicketTrace]):
     def _judged(self, ticket: Ticket, entry: JudgedKept) -> None:
         """A refusal stands, but for the owner's own no, which they may take back; anything milder is judged again."""
         ticket.judged = entry
-        if entry.spend_id in self._waits:
-            self._waits[entry.spend_id].requests.add(entry.request_id)
+        self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
             return
         ticket.state = State.REFUSED
@@ -317,12 +309,16 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
 
     def _answered(self, ticket: Ticket, entry: AnswerKept) -> None:
-        """The answer holds for the spend; a yes opens again what only the owner's own no had refused."""
+        """Keep the answer; a yes opens again what only the owner's own no had refused."""
         word = OwnerWord(
             entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerKept)
         )
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
-        self._answers[entry.spend_id] = Said(word, ticket.expires_at_ms, freezes, ticket.invoices)
+        before = self._answers.get(entry.spend_id)
+        rejection = before.standing_no if before is not None and entry.yes else None
+        if rejection is not None and rejection.psbt_id == ticket.psbt_id:
+            rejection = None
+        self._answers[entry.spend_id] = Said(word, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection)
         self._spoken_of[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes
         if entry.yes and ticket.state is State.REFUSED:
@@ -331,12 +327,12 @@ class Tickets(Shelf[Ticket, TicketTrace]):
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
-        """It came to nothing; so did its wait, unless another request for the same spend goes on with it."""
+        """It came to nothing; so did its wait, unless another request with the same PSBT goes on with it."""
         size = len(ticket.request.letter)
         self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
         self.keep_until(ticket.request_id, until_ms)
         if ticket.judged is not None:
-            self._stops_waiting(ticket.judged.spend_id, ticket.request_id)
+            self._waits.stop(ticket.judged.spend_id, ticket.request_id)
 
     def _client(self, item: Ticket) -> bytes:
         return item.letter.header.sender
@@ -346,15 +342,13 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         if self.whole.pop(item.request_id, None) is not None:
             self.ended[item.request_id] = trace_of(item)
             if item.judged is not None:
-                self._stops_waiting(item.judged.spend_id, item.request_id)
+                self._waits.stop(item.judged.spend_id, item.request_id)
 
     def settle(self, newest_ms: int) -> None:
         """All records are read, the last was written then: of what has ended only traces are kept.
 
         A request that an earlier release took and this one cannot read ends here; what was signed of it stays booked.
         """
-        # A wait that no request goes on with: nobody could see and cancel it.
-        self._waits = {spend_id: wait for spend_id, wait in self._waits.items() if wait.requests}
         for ticket in list(self.whole.values()):
             if not ticket.live and not (ticket.said_no and ticket.expires_at_ms >= newest_ms):
                 self.end(ticket)

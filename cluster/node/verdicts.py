@@ -279,7 +279,9 @@ class Verdicts:
             if was_approved and not yes:
                 tell(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
             self.say_verdict(ticket, coordinator, turn)
-        for other in self._tickets.live():  # the answer is to the spend, however often it was asked for
+        for (
+            other
+        ) in self._tickets.live():  # a no holds for the whole spend, a yes for each request of its PSBT
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
                 self.again(other, turn, "owner-refused")
         return ticket.judgement
@@ -356,7 +358,7 @@ class Verdicts:
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
         """Every request that waits for the owner; one that was only given again, in its newest form."""
         waiting = {
-            (ticket.subject.spend_id, ticket.invoices, ticket.subject.client, ticket.subject.note): ticket
+            (ticket.psbt_id, ticket.subject.client, ticket.subject.note): ticket
             for ticket in self._tickets.live()
             if ticket.state is State.OPEN and ticket.expires_at_ms >= wall_ms and ticket.judgement.asks_owner
         }

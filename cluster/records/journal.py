@@ -175,7 +175,7 @@ class JudgedKept(Body, frozen=True):
 
 
 class AnswerKept(Body, frozen=True):
-    """The owner's answer to a request; it holds for the spend, no matter who asks for it again.
+    """The owner's answer to a request. Whoever asks again, a no holds for the spend and a yes for the same PSBT.
 
     `policy_ms` is when, by the policy clock; `matched` says that it came with the number the asking device shows.
     """
@@ -199,7 +199,7 @@ class PersonSaidKept(Body, frozen=True):
 
 
 class WaitKept(Body, frozen=True):
-    """The policy let a spend wait for the first time: since when, by the policy clock."""
+    """The policy let a PSBT of this spend wait for the first time: since when, by the policy clock."""
 
     spend_id: Bytes32
     since_ms: Millis

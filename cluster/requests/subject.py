@@ -22,6 +22,7 @@ from cluster.letters.kinds import (
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import SignedIntent, read_intent
 from cluster.requests.offers import Offers, read_offers
+from cluster.requests.psbt_id import psbt_id
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
@@ -69,6 +70,11 @@ class Subject:
     intent: SignedIntent | None = field(default=None, repr=False)
     offers: Offers = field(default_factory=Offers, repr=False)
     _tasks: dict[str, tuple[SigningTask, ...]] = field(default_factory=dict, repr=False, compare=False)
+
+    @property
+    def psbt_id(self) -> bytes:
+        """What a person's approval of this request covers."""
+        return psbt_id(self.wallet, self.route.name, self.psbt)
 
     @property
     def count(self) -> int:

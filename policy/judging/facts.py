@@ -111,7 +111,7 @@ class Facts(Struct, frozen=True, dict=True):
     """Everything about one request at this moment. None stands for a fact that has no source here.
 
     `initiator` is the client that asks, `initiator_person` the person it belongs to ("" if nobody's) with their
-    roles. `owner_said` is the owner's answer to this spend id, `people` what others said of it. `waiting_since_ms`
+    roles. `owner_said` is the owner's answer about this PSBT, `people` what others said of it. `waiting_since_ms`
     is when this node first let it wait. `frozen` says why this node's wallet is frozen, "" where it is not.
     `listed_since_ms` says since when a script stands in any list of the policy in force.
     `lockups` has, by payment hash, the coins of each signed spend that locks money for an invoice of this one.

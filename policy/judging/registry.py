@@ -123,7 +123,7 @@ SWAPS = (
 RULES: tuple[Tag, ...] = (*BASELINE, *FEE, *AMOUNT, *VELOCITY, *INTENTS, *SWAPS)
 """The rules that run on every spend, in the order in which reasons are given."""
 
-_SAID = "the owner's answer to this spend id"
+_SAID = "the owner's yes to this PSBT, or no to this spend id"
 _PEOPLE = "the signed letters of the roster's people about this very spend"
 _GRANTS = "the grants that this node's owner signed, and this node's record of what it signed"
 _QUORUM = "the signed verdicts of the quorum"

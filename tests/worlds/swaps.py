@@ -9,9 +9,11 @@ from btclib_wallet.bolt11 import Bolt11Invoice
 from coincurve import PrivateKey
 
 from taproot import Coin, OutPoint, Payment, Swap, WalletPath, build_psbt
+from taproot.framing import read_frame, write_frame
 from taproot.invoices import read_invoice
 from taproot.sighash import btclib_sighashes
-from taproot.swap_fields import with_proofs
+from taproot.swap_fields import HEIGHT, INDEX, INTERNAL_KEY, INVOICE, TAP_TREE, with_proofs
+from taproot.swap_fields import PROVIDER as PROVIDER_FIELD
 from taproot.swaps import index_for, lockup_of
 
 SHOP, PROVIDER = PrivateKey(b"s" * 32), PrivateKey(b"p" * 32)
@@ -40,6 +42,13 @@ def locking(public, swap, *, sats=None, height=100, coin="coin", fee_sats=500, r
     coins = [Coin(OutPoint(sha256(coin.encode()).digest(), 0), paid.amount_sats + 100_000, WalletPath(0, 0))]
     psbt = build_psbt(public, coins=coins, payments=[paid], fee_sats=fee_sats, change=WalletPath(1, 0))
     return with_proofs(psbt, public, {0: swap}, height, receipts)
+
+
+def without_proof(psbt):
+    """The same lockup as a plain payment to its address."""
+    frame, proof = read_frame(psbt), {INVOICE, PROVIDER_FIELD, INDEX, HEIGHT, INTERNAL_KEY, TAP_TREE}
+    paid = {key: value for key, value in frame.outputs[0].items() if key not in proof}
+    return write_frame([frame.global_map, *frame.inputs, paid, *frame.outputs[1:]])
 
 
 def claiming(script, leaf, point, sats, secret):

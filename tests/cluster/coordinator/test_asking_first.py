@@ -121,7 +121,7 @@ def test_a_wait_ends_with_the_payment(paid: tuple[Asked, Wallet, str]) -> None:
     trace = tickets.trace(request_id)
     assert trace is not None
     assert (trace.state, trace.decision) == (State.FINAL, Decision.WAIT)
-    assert not tickets._waits
+    assert not tickets._waits.spend_ids
 
 
 def test_the_client_sees_who_was_not_asked(paid: tuple[Asked, Wallet, str]) -> None:

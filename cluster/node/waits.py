@@ -1,0 +1,64 @@
+"""The delays that a policy imposes on requests, by the policy clock.
+
+A delay gives people time to look at a request and cancel it. So it counts only for the PSBT that they could see, and
+only while a request with that PSBT is open.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from cluster.node.ticket import Ticket
+from cluster.records.journal import WaitKept
+
+
+@dataclass(frozen=True, slots=True)
+class _Wait:
+    psbt_id: bytes
+    since_ms: int
+
+
+@dataclass(slots=True)
+class Waits:
+    """The requests that wait, by spend id and request id."""
+
+    _waits: dict[bytes, dict[bytes, _Wait]] = field(default_factory=dict)
+
+    @property
+    def spend_ids(self) -> set[bytes]:
+        """The spends for which a request waits."""
+        return set(self._waits)
+
+    def since_ms(self, spend_id: bytes, ticket: Ticket) -> int | None:
+        """Return since when this ticket's PSBT has waited, or None if it does not."""
+        waits = self._waits.get(spend_id, {}).values()
+        return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
+
+    def start(self, record: WaitKept, live: Iterable[Ticket]) -> None:
+        """Start the delay of each open request for the record's spend that has none."""
+        for ticket in live:
+            if ticket.judged is None:
+                # A new request's wait is recorded before its judgement, which is the first to name its spend.
+                ticket.early_wait = record
+            else:
+                self._join(ticket.judged.spend_id, ticket, record)
+
+    def judged(self, spend_id: bytes, ticket: Ticket) -> None:
+        """Let a request that was just judged share the delay of its PSBT, if one runs."""
+        self._join(spend_id, ticket, ticket.early_wait)
+        ticket.early_wait = None
+
+    def stop(self, spend_id: bytes, request_id: bytes) -> None:
+        """Remove a request that has ended."""
+        waits = self._waits.get(spend_id, {})
+        waits.pop(request_id, None)
+        if not waits:
+            self._waits.pop(spend_id, None)
+
+    def _join(self, spend_id: bytes, ticket: Ticket, started: WaitKept | None) -> None:
+        since_ms = self.since_ms(spend_id, ticket)
+        if since_ms is None and started is not None and started.spend_id == spend_id:
+            since_ms = started.since_ms
+        if since_ms is not None:
+            self._waits.setdefault(spend_id, {})[ticket.request_id] = _Wait(ticket.psbt_id, since_ms)

@@ -1,0 +1,39 @@
+"""The PSBT id: what a person's approval covers.
+
+The spend id covers the transaction only. A PSBT says more, such as the proof that an output pays an invoice, and both
+people and policies decide by that. So an approval holds for one PSBT, in whichever request it comes.
+"""
+
+from __future__ import annotations
+
+from cluster.wallets.wallet import Wallet
+from curve import tagged_hash
+from taproot import PsbtRefused
+from taproot.framing import read_frame, sized, write_frame
+
+__all__ = ["psbt_id"]
+
+_SIGNING_FIELDS = frozenset({b"\x14", b"\x1b", b"\x1c"})
+"""Input key types: TAP_SCRIPT_SIG (BIP 371), MUSIG2_PUB_NONCE and MUSIG2_PARTIAL_SIG (BIP 373)."""
+
+
+def psbt_id(wallet: Wallet, leaf: str, psbt: bytes) -> bytes:
+    """Hash the wallet, the leaf and every byte of the PSBT except co-signers' nonces and signatures.
+
+    Those are left out because a co-signer that restarts must commit anew, which changes nothing that anybody approved.
+    """
+    route = wallet.routes.get(leaf)
+    content = _without_signing_fields(psbt) if route is not None and route.outsiders else psbt
+    return tagged_hash("assent/psbt", wallet.wallet_id, sized(leaf.encode()), content)
+
+
+def _without_signing_fields(psbt: bytes) -> bytes:
+    try:
+        frame = read_frame(psbt)
+    except PsbtRefused:  # stored by an earlier release that accepted it; it will never be signed
+        return psbt
+    inputs = (
+        {key: value for key, value in fields.items() if key[:1] not in _SIGNING_FIELDS}
+        for fields in frame.inputs
+    )
+    return write_frame([frame.global_map, *inputs, *frame.outputs])
