@@ -1,8 +1,8 @@
-"""Paying from a phone: the first device drafts, and the phone's yes covers the very spend that it read and showed."""
+"""Paying from a phone: the first device drafts, and the phone's yes covers exactly the PSBT that it read and showed."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 
 from cluster.errors import PeerError, StateError
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode, encode
+from cluster.letters.codec import decode, encode, stored_letter
 from cluster.letters.kinds import NO_ID, Request
 from cluster.node.ticket import State
 from cluster.owner.facts import called
@@ -20,7 +20,9 @@ from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
 from cluster.phone.world import Journal, World
-from cluster.records.journal import JudgedKept, SignedKept, read
+from cluster.records.chain import Record
+from cluster.records.journal import RequestKept, SignedKept, read
+from cluster.records.swaps import SwapLocked
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.errands import (
     Draw,
@@ -34,10 +36,11 @@ from cluster.requests.errands import (
     read_result,
     write_errand,
 )
+from cluster.requests.psbt_id import psbt_id
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
-from taproot import payee_text
+from taproot import Spend, SpendOutput, payee_text
 
 __all__ = ["Paying"]
 
@@ -97,7 +100,7 @@ class Paying:
         paid = typed.check(spend)
         self._shown = subject, drawn.token
         return {
-            "spend": subject.spend_id.hex(),
+            "spend": subject.psbt_id.hex(),
             "wallet": name,
             "payments": [{"to": payee_text(paid.payee, spend.network), "amount_sats": paid.amount_sats}],
             "invoices": [asdict(one) for one in invoices_of(spend)],
@@ -105,22 +108,33 @@ class Paying:
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats + spend.sent_sats - paid.amount_sats,
             "warnings": list(Unusual.of(spend, ()).lines()),
-            "paid_s": max(drawn.paid_s, self._signed_s(typed, subject)),
+            "paid_s": max(drawn.paid_s, self._signed_s(paid, spend)),
         }
 
-    def _signed_s(self, typed: Typed, subject: Subject) -> int:
-        """When this phone last signed the same from other coins, or 0: the first device could call that one failed."""
-        coins = {(one.outpoint.txid, one.outpoint.vout) for one in subject.spend.inputs}
-        for kept in (read(one) for one in reversed(self.journal.records) if one.kind == "signed"):
-            assert isinstance(kept, SignedKept)
-            if (typed.script, typed.sats) in kept.payments and coins.isdisjoint(kept.outpoints):
+    def _signed_s(self, paid: SpendOutput, spend: Spend) -> int:
+        """Return when this phone last saw the same payment signed from other coins, or 0.
+
+        The first device could call that payment failed. An invoice is known by its payment hash, as the amount that is
+        locked for it depends on the provider.
+        """
+        coins = {(coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs}
+        payment_hash = None if paid.swap is None else paid.swap.invoice.payment_hash
+        for record in reversed(self.journal.records):
+            kept = read(record) if record.kind in {"signed", "swap-locked"} else None
+            if isinstance(kept, SwapLocked):
+                is_same = kept.payment_hash == payment_hash
+            elif isinstance(kept, SignedKept):
+                is_same = (paid.script_pubkey, paid.amount_sats) in kept.payments
+            else:
+                continue
+            if is_same and coins.isdisjoint(kept.outpoints):
                 return kept.at_ms // 1000
         return 0
 
-    async def pay(self, spend_id: str, seed: Seed) -> Facts:
-        """The owner's yes to the draft that was shown; the id of its request, if that came in time. Takes the seed."""
+    async def pay(self, draft_id: str, seed: Seed) -> Facts:
+        """Approve the draft that was shown, and return the id of its request if that came in time. Takes the seed."""
         node, shown, self._shown = self.running, self._shown, None
-        if shown is None or shown[0].spend_id.hex() != spend_id or not isinstance(node, PhoneNode):
+        if shown is None or shown[0].psbt_id.hex() != draft_id or not isinstance(node, PhoneNode):
             seed.wipe()
             raise StateError("This draft is not the newest: go back, and try again.")
         subject, token = shown
@@ -132,26 +146,31 @@ class Paying:
                 raise PeerError(
                     f"{error}. It may have begun all the same: look at the history before you pay anew"
                 ) from None
-            request_id = await self._request(node, subject.spend_id, since)
+            request_id = await self._request(node, subject, since)
             ticket = node.node.ticket(request_id)
             if ticket is not None and ticket.state in {State.OPEN, State.REFUSED}:
                 with suppress(StateError):  # the others have signed it meanwhile, or the policy refused it
                     await node.approve_typed(request_id)
         return {"id": request_id.hex()}
 
-    async def _request(self, node: PhoneNode, spend_id: bytes, since: int) -> bytes:
-        """The request for a spend: one that is open, that the owner refused, or that came after so many records."""
-        end_ms = self.world.now().monotonic_ms + PATIENCE_MS
+    async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
+        """Wait for a request with exactly the PSBT and leaf that were shown; return its id, or b"" if none comes.
+
+        It is one that is open, that came after the first `since` records, or that the owner refused. A request for the
+        same transaction in another PSBT is left alone, and the owner is asked about it like about any other.
+        """
+        end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:
             tickets, now_ms = node.node.signing.tickets, self.world.now().wall_ms
-            live = [one.subject for one in tickets.live()]
-            refused = [
-                one.subject for one in tickets.whole.values() if one.said_no and one.expires_at_ms >= now_ms
-            ]
-            judged = [read(one) for one in self.journal.records[since:] if one.kind == "judged"]
-            for one in (*live, *judged, *refused):
-                if isinstance(one, Subject | JudgedKept) and one.spend_id == spend_id:
-                    return one.request_id
+            refused = [one for one in tickets.whole.values() if one.said_no and one.expires_at_ms >= now_ms]
+            arrived, since = self.journal.records[since:], len(self.journal.records)
+            found = (
+                *(ticket.request_id for ticket in tickets.live() if ticket.psbt_id == wanted),
+                *_requests_in(arrived, shown),
+                *(ticket.request_id for ticket in refused if ticket.psbt_id == wanted),
+            )
+            if found:
+                return found[0]
             await self.world.pause(50)
         return b""
 
@@ -161,3 +180,15 @@ class Paying:
             Errand(wallet.wallet_id, self.world.random(16), wish), self.running.identity, roster
         )
         return read_result(await self.carry(question), question, roster, kind)
+
+
+def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:
+    """Yield the ids of the recorded requests that have the PSBT that was shown, also if they have ended."""
+    for record in records:
+        if record.kind == "request" and record.wallet_id == shown.wallet.wallet_id:
+            kept = read(record)
+            assert isinstance(kept, RequestKept)
+            letter = stored_letter(kept.request)
+            assert isinstance(letter.body, Request)
+            if psbt_id(shown.wallet, letter.body.leaf, letter.body.psbt) == shown.psbt_id:
+                yield letter.header.request_id

@@ -240,9 +240,9 @@ class Phone:
             self._carrying = Carrying(running, self.journal, self._world)
         return self._carrying
 
-    async def pay(self, spend_id: str, secret: bytes) -> Facts:
+    async def pay(self, draft_id: str, secret: bytes) -> Facts:
         """The owner's yes to the draft that was shown."""
-        return await self.paying.pay(spend_id, self._unsealed(secret))
+        return await self.paying.pay(draft_id, self._unsealed(secret))
 
     async def keep(self) -> Facts:
         """Leave the parcel with the first device: once after each start, and when it has changed."""

@@ -50,8 +50,9 @@ class Typed:
         return cls(invoice.text, NODE + invoice.payee, invoice.amount_sats)
 
     def _is(self, paid: SpendOutput) -> bool:
-        if paid.swap is not None:  # what it locks beyond the invoice is shown as the provider's fee
-            return paid.swap.invoice.text == self.to and paid.amount_sats >= self.sats
+        # What a swap locks beyond its invoice is shown as the provider's fee.
+        if paid.swap is not None and paid.swap.invoice.text == self.to:
+            return paid.amount_sats >= self.sats
         return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
 
     def check(self, spend: Spend) -> SpendOutput:

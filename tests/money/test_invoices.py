@@ -156,6 +156,15 @@ def test_an_invoice_is_paid_from_a_phone(pocket, provider):
     assert counter(Look()).history[0].words == "The invoice is paid."
 
 
+def test_a_phone_is_shown_the_proof_that_its_request_will_have(pocket, provider):
+    counter, offer = Counter(pocket), pocket("swap", "offer", fresh(), "--provider", provider.url)
+    typed = Typed.read(offer["uri"], "", Network.REGTEST)
+    drawn = counter(Draw(typed.to, typed.sats, 6))
+    assert typed.check(read_spend(drawn.psbt, pocket.wallet.public)).swap is not None
+    counter(Pay(drawn.token))
+    assert counter(Draw(typed.to, typed.sats, 6)).psbt == drawn.psbt, "the payment that was begun"
+
+
 def test_a_psbt_gets_its_proof_unasked(pocket, provider):
     text = fresh()
     offer = pocket("swap", "offer", text, "--provider", provider.url)

@@ -147,11 +147,13 @@ def _drawn(client: ClientCall, found: Purse, wish: Draw) -> _Drafted:
     elif len({one.begun for one in found.payments.typed()} & {*found.payments.unfinished()}) >= MOST_OPEN:
         raise Refused(f"{MOST_OPEN} payments from phones still wait: answer those first")
     elif invoice:
-        draft = InvoicePayment(client, found, invoice, lambda: rate_of(found, "", wish.within)).draft()
-        payment = replace(draft, psbt=found.proven(draft))
+        payment = InvoicePayment(client, found, invoice, lambda: rate_of(found, "", wish.within)).draft()
     else:
         terms = terms_of(found, rate_of(found, "", wish.within))
         payment = drafted(found, terms, paid, "", meant, everything=False)
+    if isinstance(payment, Draft):
+        # The phone approves only the PSBT that it is shown, and a typed address may be a swap's too.
+        payment = replace(payment, psbt=found.proven(payment))
     return _Drafted(
         os.urandom(16), meant, wish.sats, payment, found.payments.looked_at, time.time() + DRAFT_S
     )
@@ -166,7 +168,7 @@ def _begun(client: ClientCall, found: Purse, shown: _Drafted) -> Begun:
         if earlier is None or earlier.number != payment.number:
             raise StateError(_ANEW)
         return earlier
-    if not {*payment.coins} <= {one.coin for one in found.free()}:
+    if not {*payment.coins} <= {one.coin for one in found.free()} or found.proven(payment) != payment.psbt:
         raise StateError(_ANEW)
     return begin(client, found, shown.meant, payment)
 

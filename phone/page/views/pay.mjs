@@ -42,11 +42,14 @@ export async function review(app, one) {
     await (id ? app.go("outcome", { id }, { replace: true }) : app.go("money", { wallet: one.wallet }, { replace: true }));
   };
   const doubt = one.invoices.length > 0 && (await clock(app, "An invoice is paid"));
+  const twice = one.invoices.length > 0
+    ? `Coins for this invoice were signed away or paid on ${moment(one.paid_s * 1000)}. The provider could take both payments.`
+    : `The same amount to this payee was signed or paid on ${moment(one.paid_s * 1000)}. This may be a second payment.`;
   return {
     title: "Pay this?",
     lead: "This phone has read the transaction: it pays what you typed, and nobody else.",
     back: app.back,
-    body: [doubt, one.paid_s > 0 && notice("bad", `The same amount to this payee was signed or paid on ${moment(one.paid_s * 1000)}. This may be a second payment.`), spend(one)],
+    body: [doubt, one.paid_s > 0 && notice("bad", twice), spend(one)],
     acts: [!doubt && button("Pay with face or finger", yes, "yes"), button("Cancel", app.home, "no")],
   };
 }
