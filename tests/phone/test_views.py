@@ -187,6 +187,26 @@ def test_the_number_of_the_asking_device_is_taken_over(desk: Callable[..., Desk]
     at.phone.sees("You approved it")
 
 
+def test_an_invoice_that_was_paid_before_is_warned_of(desk: Callable[..., Desk], looked: Look) -> None:
+    at = desk()
+    at.worker.acts["draft"] = lambda **_: {
+        "spend": "ab" * 32,
+        "wallet": "savings",
+        "payments": [{"to": "node:02" + "5c" * 32, "amount_sats": 50_400}],
+        "invoices": [{"amount_sats": 50_000, "provider_fee_sats": 400, "words": "tea", "refund_height": 244}],
+        "sent_sats": 50_400,
+        "fee_sats": 500,
+        "change_sats": 99_500,
+        "warnings": [],
+        "paid_s": 1_790_000_000,
+    }
+    at.phone.press("Pay")
+    at.phone.type("To", "lnbcrt1")
+    at.phone.press("Show the payment")
+    at.phone.reads("Coins for this invoice were signed away or paid")
+    looked(at.phone, "pay-review-paid-before")
+
+
 def test_a_payment_that_must_wait_says_how_long(desk: Callable[..., Desk], looked: Look) -> None:
     at = desk(WAITS)
     at.asks()
