@@ -71,15 +71,27 @@ def _page(window: Calendar, at_ms: int) -> tuple[int, ...]:
             return (local.year,)
 
 
+class Bookings:
+    """Books each spend under one of its coins: that of the newest earlier spend it conflicts with, or its least."""
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._newest: dict[Coin, int] = {}
+
+    def book(self, spend: Spend) -> Coin:
+        """Return the coin under which the next spend is booked."""
+        shared = [coin for coin in spend.coins if coin in self._newest]
+        # A forged record may name no coin; it then conflicts with nothing.
+        least = min(spend.coins, default=(spend.spend_id, -1))
+        coin = max(shared, key=self._newest.__getitem__) if shared else least
+        self._newest[coin] = self._count
+        self._count += 1
+        return coin
+
+
 def places(spends: Sequence[Spend]) -> list[Coin]:
-    """The one coin under which each spend is booked: that of the newest earlier one it conflicts with, or its least."""
-    under: list[Coin] = []
-    newest: dict[Coin, int] = {}
-    for i, spend in enumerate(spends):
-        shared = [newest[coin] for coin in spend.coins if coin in newest]
-        under.append(under[max(shared)] if shared else min(spend.coins))
-        newest[under[i]] = i
-    return under
+    """Return the coin under which each spend is booked."""
+    return list(map(Bookings().book, spends))
 
 
 def breaches(rule: Velocity, spends: Sequence[Spend], part: dict[str, int]) -> Iterator[str]:

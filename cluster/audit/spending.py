@@ -8,13 +8,15 @@ rescue, which no budget stops, only takes room from what comes after it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from cluster.audit.budget_model import Spend, at_most, breaches, inside, layers, limits, part_of, start_of
 from cluster.audit.chains import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
+from cluster.audit.window_totals import RuleTotals
 from cluster.records.chain import NO_WALLET
 from cluster.records.clocks import HourKept, RecoveredKept
 from cluster.records.journal import AnswerKept, FinalKept, PolicyKept, SignedKept, UsedKept
@@ -39,6 +41,24 @@ class _Book:
     heights: dict[bytes, int] = field(default_factory=dict)
     exhausted_ms: int | None = None
     ahead_ms: int = 0
+    booked: set[tuple[bytes, bytes]] = field(default_factory=set)
+    totals: dict[tuple[bytes, Velocity], RuleTotals] = field(default_factory=dict)
+
+    def add(self, wallet_id: bytes, spend: Spend) -> None:
+        """Book the next spend of a wallet."""
+        self.spends.setdefault(wallet_id, []).append(spend)
+        self.booked.add((wallet_id, spend.spend_id))
+
+    def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
+        """Describe each limit of this node's part of the rule that the wallet's newest spend exceeds."""
+        if (wallet_id, rule) not in self.totals:
+            self.totals[wallet_id, rule] = RuleTotals(rule)
+        spends, totals = self.spends[wallet_id], self.totals[wallet_id, rule]
+        for spend in spends[totals.added :]:
+            totals.add(spend)
+        if totals.surely_within(part, spends[-1].at_ms, self.ahead_ms):
+            return []
+        return list(breaches(rule, self.by_the_hour(wallet_id), part))
 
     def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
         """What was signed of a wallet; a node's policy time may run ahead of the hour, by which its calendar goes."""
@@ -101,7 +121,7 @@ def _node(run: Run, chain: Chain, profiles: _Profiles, result: Result) -> _Book:
                 book.heights[request_id] = height
             case SpentUnheard() as spent:
                 book.unheard.add(spent.txid)
-                book.spends.setdefault(entry.wallet_id, []).append(_as_found(spent))
+                book.add(entry.wallet_id, _as_found(spent))
             case SignedKept() as kept:
                 _signed(run, chain, entry, kept, book, profiles, result)
                 _saw(book, entry.wallet_id, kept)
@@ -127,7 +147,7 @@ def _signed(
     result: Result,
 ) -> None:
     spends = book.spends.setdefault(entry.wallet_id, [])
-    if kept.spend_id in {spend.spend_id for spend in spends}:
+    if (entry.wallet_id, kept.spend_id) in book.booked:
         return  # another session of the same spend: it counts once
     if run.lacks_wallet(kept.request_id):
         result.gaps.append(f"{chain.name}: a spend whose wallet no file here proves")
@@ -145,7 +165,7 @@ def _signed(
         spend = _as_kept(kept)
     if spends and spend.at_ms < spends[-1].at_ms:
         broken("its budget's clock ran backwards")
-    spends.append(spend)
+    book.add(entry.wallet_id, spend)
     policy = book.policies.get(entry.wallet_id) or book.policies.get(NO_WALLET)
     wallet = run.wallets.get(entry.wallet_id)
     profile = None if policy is None else profiles.of(policy)
@@ -157,15 +177,14 @@ def _signed(
     if book.yes.get(kept.spend_id) and (_is_rescue(run, kept, profile) or _is_refund(run, kept)):
         book.rescues.add(kept.spend_id)
         return
-    signed = book.by_the_hour(entry.wallet_id)
     for layer, rule in _rules(profile):
-        start_ms = start_of(rule.window, signed[-1].at_ms)
+        start_ms = start_of(rule.window, spend.at_ms - book.ahead_ms)
         if book.exhausted_ms is not None and (
             start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
         ):
             broken(f"signed after a recovery, before {rule.window} had passed")
         part = {key: _part(most, layer, wallet) for key, most in limits(rule).items()}
-        for said in breaches(rule, signed, part):
+        for said in book.breaches(entry.wallet_id, rule, part):
             broken(f"signed beyond its part of a limit: {said}")
 
 
@@ -263,22 +282,40 @@ def _together(
     common = _common([books[identity] for identity in members], wallet.wallet_id, profiles)
     signed = _complete(wallet, {identity: books[identity] for identity in members})
     for rule in common:
-        for ends_ms in sorted({at_ms for times, _ in signed for at_ms in times}):
-            held = [
-                spend
-                for times, spend in signed
-                if all(at_ms <= ends_ms and inside(rule.window, at_ms, ends_ms) for at_ms in times)
-            ]
-            total, count = at_most(held)
-            over = [
-                f"{key} {used:_} of {most:_} per {rule.window}"
-                for key, used, most in (("sum", total, rule.sum_sats), ("count", count, rule.count))
-                if most is not None and used > most
-            ]
-            if over:
-                text = f"its nodes together signed beyond the wallet's limit: {'; '.join(over)}"
-                result.findings.append(Finding(f"wallet {wallet.charter.name}", "all databases", text))
-                break
+        if over := _first_excess(rule, signed):
+            text = f"its nodes together signed beyond the wallet's limit: {'; '.join(over)}"
+            result.findings.append(Finding(f"wallet {wallet.charter.name}", "all databases", text))
+
+
+def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]]) -> list[str]:
+    """Describe the sum and count above the limit in the earliest window that has any.
+
+    A spend is in a window if the times of all its signers are.
+    """
+    stated = {key: most for key, most in limits(rule).items() if key in {"sum", "count"}}
+    waiting = deque(sorted((max(times), min(times), i) for i, (times, _) in enumerate(signed)))
+    # Spends that are booked under one coin all spend it, so the totals also bound what `at_most` counts.
+    totals = RuleTotals(rule)
+    for ends_ms in sorted({at_ms for times, _ in signed for at_ms in times}):
+        while waiting and waiting[0][0] <= ends_ms:
+            _, first_ms, i = waiting.popleft()
+            totals.add(replace(signed[i][1], at_ms=first_ms))
+        if totals.surely_within(stated, ends_ms):
+            continue
+        held = [
+            spend
+            for times, spend in signed
+            if all(at_ms <= ends_ms and inside(rule.window, at_ms, ends_ms) for at_ms in times)
+        ]
+        used = dict(zip(("sum", "count"), at_most(held), strict=True))
+        over = [
+            f"{key} {used[key]:_} of {most:_} per {rule.window}"
+            for key, most in stated.items()
+            if used[key] > most
+        ]
+        if over:
+            return over
+    return []
 
 
 def _common(books: Iterable[_Book], wallet_id: bytes, profiles: _Profiles) -> list[Velocity]:
