@@ -17,6 +17,7 @@ from cluster.demo.chain_server import ChainServer
 from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.demo.regtest import RegtestChain
 from cluster.errors import ChainError, ClusterError, Refused
+from cluster.keys.sealed import MINIMUM_COST
 from taproot import (
     Coin,
     Network,
@@ -40,6 +41,9 @@ PAID_SATS = 800_000
 STOLEN_SATS = 2_500_000_000
 FEE_RATE, FEE_SATS = "13sat/vB", 2_000
 _CHAIN_AGE_S = 36 * 3_600
+_KDF_MEMORY_MIB = MINIMUM_COST.memory_kib // 1024
+"""The cheapest key derivation: the demo runs on regtest only, and writes its passphrases to files anyway."""
+
 THRESHOLD = 2
 SHOWN_REASONS = 3
 WIDTH = 110
@@ -104,7 +108,7 @@ class Demo:
         """All of it; the facts as JSON will say them. Raises ClusterError when anything is not as it should be."""
         begun_s = int(time.time()) - _CHAIN_AGE_S
         with (
-            LocalCluster(self.root, PROFILES) as cluster,
+            LocalCluster(self.root, PROFILES, kdf_memory_mib=_KDF_MEMORY_MIB) as cluster,
             RegtestChain(self.root / "chain", begun_s) as chain,
             ChainServer(chain) as server,
         ):

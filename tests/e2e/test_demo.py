@@ -21,6 +21,7 @@ from worlds.bitcoin_rules import core_accepts
 from cluster.demo.demo import FRIEND, PAID_SATS, STRANGER
 from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.demo.regtest import RegtestChain
+from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, _read_header
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 from curve import schnorr_verify
@@ -180,6 +181,23 @@ def test_it_says_no_secret_and_leaves_no_process(ran: Ran) -> None:
             assert str(ran.root).encode() not in process.read_bytes()
         except FileNotFoundError:
             continue  # it ended meanwhile
+
+
+def test_only_the_demo_seals_its_seeds_with_the_cheap_key_derivation(ran: Ran, binaries: Path) -> None:
+    def cost_of(place: DataDir) -> object:
+        return _read_header(place.seed_file.read_bytes(), "seed")[0]
+
+    assert {cost_of(ran.place(name)) for name in (*NODES, COORDINATOR, CLIENT)} == {MINIMUM_COST}
+    words = ("init", "--role", "client", "--name", "real", "--network", "signet", "--json")
+    place = (
+        "--datadir",
+        str(ran.root.parent / "real"),
+        "--passphrase-file",
+        str(ran.root / f"{CLIENT}.passphrase"),
+    )
+    done = Tour(ran.root.parent, binaries=binaries).assent(*words, *place)
+    assert done.returncode == 0, done.stderr
+    assert cost_of(DataDir(ran.root.parent / "real", "signet")) == DEFAULT_COST
 
 
 def runs_of(words: Sequence[str], length: int) -> list[Sequence[str]]:
