@@ -86,6 +86,7 @@ class _Derived:
         self._next = [0 for _ in BRANCHES]
         self._children: dict[WalletPath, Child] = {}
         self._trees: OrderedDict[WalletPath, dict[str, TapLeaf]] = OrderedDict()
+        self._cached: Mapping[tuple[int, int], bytes] = {}
 
     def child(self, path: WalletPath) -> Child:
         """Derive one address, now or earlier."""
@@ -142,13 +143,24 @@ class _Derived:
         for branch in BRANCHES:
             while path is None and self._next[branch] < spans[branch].stop:
                 path = self._extend(branch, script)
+        if path is not None and self._cached and self.child(path).script != script:
+            self.use_cache({})  # it is damaged
+            return self.find(script, spans)
         return path if path is not None and path.index in spans[path.branch] else None
+
+    def use_cache(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
+        """Restart the search with these cached scripts, so that nothing from an earlier cache remains."""
+        self._cached = scripts
+        self._paths.clear()
+        for branch in BRANCHES:
+            self._searched[branch].clear()
+            self._next[branch] = 0
 
     def _forget(self, branch: int, start: int) -> None:
         """Drop what lies before the span."""
         searched = self._searched[branch]
         while searched and self._next[branch] - len(searched) < start:
-            del self._paths[searched.popleft()]
+            self._paths.pop(searched.popleft(), None)  # a damaged cache may repeat a script
         self._next[branch] = max(self._next[branch], start)
 
     def look_ahead(self, spans: tuple[range, ...], count: int) -> bool:
@@ -165,7 +177,7 @@ class _Derived:
 
     def _extend(self, branch: int, wanted: bytes) -> WalletPath | None:
         path = WalletPath(branch, self._next[branch])
-        script = self.child(path).script
+        script = self._cached.get((branch, path.index)) or self.child(path).script
         self._paths[script] = path
         self._searched[branch].append(script)
         self._next[branch] += 1
@@ -312,6 +324,14 @@ class PublicWallet:
         if len(script) != 34 or script[:2] != b"\x51\x20":
             return None
         return self._derived.find(script, self._spans(next_receive, next_change))
+
+    def use_cached_scripts(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
+        """Let `find` look these scripts up, by branch and index, instead of deriving the whole gap.
+
+        `find` still derives any script that it reports, so a wrong cache cannot make a foreign script ours. It can
+        hide one of ours that a PSBT gives no derivation path for, which is why a signer must not use a cache.
+        """
+        self._derived.use_cache(scripts)
 
     def locate(self, scripts: Iterable[bytes], end: int) -> dict[bytes, WalletPath]:
         """Where it derives these scripts, of those that are among the first `end` addresses of a branch."""

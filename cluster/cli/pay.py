@@ -83,6 +83,7 @@ def pay(
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
         with purse(call, client.party.place, known, client.party) as found:
+            found.book.prepare_payment(found.next_change())
             if is_invoice:
                 invoice = invoice_of(payees[0], known.wallet.public.network)
                 remember(client, found)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import sqlite3
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, PublicWallet, WalletPath
+from taproot.wallet import BRANCHES, CHANGE
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
@@ -153,13 +154,50 @@ class Book:
             have = self.watched(branch)
             if have < end:
                 with self.writing() as db:
-                    paths = (WalletPath(branch, place) for place in range(have, end))
-                    rows = ((self.wallet.script(path), path.branch, path.index) for path in paths)
-                    db.executemany("INSERT OR IGNORE INTO script VALUES (?, ?, ?)", rows)
+                    self._store_scripts(db, branch, range(have, end))
+
+    def _store_scripts(self, db: sqlite3.Connection, branch: int, indexes: range) -> None:
+        rows = ((self.wallet.script(WalletPath(branch, index)), branch, index) for index in indexes)
+        db.executemany("INSERT OR IGNORE INTO script VALUES (?, ?, ?)", rows)
+
+    def _repair_scripts(self, db: sqlite3.Connection) -> None:
+        """Derive all stored scripts again, after one of them turned out to be wrong."""
+        counts = {branch: self.watched(branch) for branch in BRANCHES}
+        db.execute("DELETE FROM script")
+        for branch, count in counts.items():
+            self._store_scripts(db, branch, range(count))
+
+    def _find_outputs(self, db: sqlite3.Connection, seen: Seen) -> dict[int, WalletPath]:
+        """Return the path of each output that is ours, by the stored scripts and confirmed by deriving it."""
+        query = "SELECT branch, place FROM script WHERE script = ?"
+        paths = {
+            vout: WalletPath(*row)
+            for vout, (script, _) in enumerate(seen.pays)
+            if (row := db.execute(query, (script,)).fetchone())
+        }
+        with suppress(ValueError, TypeError):  # a stored path that is no path
+            if all(self.wallet.script(path) == seen.pays[vout][0] for vout, path in paths.items()):
+                return paths
+        self._repair_scripts(db)
+        return self._find_outputs(db, seen)
 
     def scripts(self) -> list[bytes]:
         """All that is looked for."""
         return [script for (script,) in self._db.execute("SELECT script FROM script")]
+
+    def prepare_payment(self, next_change: int) -> None:
+        """Give the wallet the stored scripts, so that it need not derive its whole gap to tell a payee from its own.
+
+        The script of the next change address is checked first: if it were wrong, the change would go unnoticed.
+        """
+        rows = self._db.execute("SELECT branch, place, script FROM script")
+        stored = {(branch, index): script for branch, index, script in rows}
+        change = self.wallet.script(WalletPath(CHANGE, next_change))
+        if stored.get((CHANGE, next_change), change) == change:
+            self.wallet.use_cached_scripts(stored)
+        else:
+            with self.writing() as db:
+                self._repair_scripts(db)
 
     def next_place(self, branch: int) -> int:
         """After the last address that was ever paid."""
@@ -206,9 +244,8 @@ class Book:
 
     def _take(self, db: sqlite3.Connection, seen: Seen, height: int | None, at_s: int) -> bool:
         got = [
-            (seen.txid, vout, *path, sats)
-            for vout, (script, sats) in enumerate(seen.pays)
-            if (path := db.execute("SELECT branch, place FROM script WHERE script = ?", (script,)).fetchone())
+            (seen.txid, vout, path.branch, path.index, seen.pays[vout][1])
+            for vout, path in self._find_outputs(db, seen).items()
         ]
         gave = [
             (point.txid, point.vout, row[0])
