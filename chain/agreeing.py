@@ -2,10 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from chain.headed import twice
-from chain.source import ChainFault, Disagreement, NotTaken, Seen, Source, Tip
+from chain.source import ChainFault, Disagreement, NoEvidence, NotTaken, Seen, Source, Tip
+
+
+def _merged(versions: Sequence[Sequence[Seen]]) -> tuple[Seen, ...]:
+    """Merge what the sources have of one block. A whole block wins: it has the order, and proves its witnesses."""
+    merged: dict[bytes, Seen] = {}
+    for version in sorted(versions, key=len, reverse=True):
+        for tx in version:
+            if tx.txid not in merged or not merged[tx.txid].raw:  # a pruned node has no raw transactions
+                merged[tx.txid] = tx
+    return tuple(merged.values())
 
 
 class Agreeing:
@@ -59,16 +69,18 @@ class Agreeing:
             whole = all(getattr(one, "stored_from", 0) <= height for one in self._sources)
             if whole and any(one != hits[0] for one in hits):
                 raise Disagreement(f"{self.where} do not agree about who was paid in block {height}")
-            # The longest first: whole blocks have the order in which coins pass on.
-            together = {seen.txid: seen for one in sorted(said, key=len, reverse=True) for seen in one}
-            yield height, tuple(together.values())
+            yield height, _merged(said)
             next_ones = [
                 next(told[at], None) if one is not None and one[0] == height else one
                 for at, one in enumerate(next_ones)
             ]
 
+    def indexed(self) -> Iterable[tuple[int, bytes]]:
+        """Return what any of them lists."""
+        return {entry for source in self._sources for entry in source.indexed()}
+
     def send(self, raw: bytes) -> None:
-        """Give a transaction to each; NotTaken when all say why not."""
+        """Give a transaction to each; evidence from one is enough, and NotTaken needs a rejection by all."""
         faults = []
         for one in self._sources:
             try:
@@ -76,11 +88,22 @@ class Agreeing:
             except ChainFault as fault:
                 faults.append(fault)
         if len(faults) == len(self._sources):
-            raise next((fault for fault in faults if not isinstance(fault, NotTaken)), faults[0])
+            if all(isinstance(fault, NotTaken) for fault in faults):
+                raise faults[0]
+            was_handed_over = any(isinstance(fault, NoEvidence | NotTaken) for fault in faults)
+            raise (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))
 
     def rate(self) -> float:
         """As the first says it."""
         return self._sources[0].rate()
+
+    def least_rate_kvb(self) -> int:
+        """Return the lowest of their minimum rates that is known."""
+        return min(filter(None, (source.least_rate_kvb() for source in self._sources)), default=0)
+
+    def warnings(self) -> Sequence[str]:
+        """Return the warnings of all."""
+        return [text for source in self._sources for text in source.warnings()]
 
     def close(self) -> None:
         """Hang up."""

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Ping
 from btclib.tx import Tx
 
-from chain.line import Line, believed
+from chain.dial import Dialer
+from chain.line import Address, Line, believed
 from chain.source import ChainFault, Seen
 from taproot import Network
 
@@ -22,16 +23,19 @@ _WAIT_S = 30.0
 class Announcements:
     """A line of its own: on one that is asked for blocks, announcements would be skipped."""
 
-    def __init__(self, network: Network, places: Sequence[tuple[str, int]]) -> None:
-        """Dial until one answers; ChainFault when none does."""
-        fault = ChainFault("no Bitcoin node is named")
+    def __init__(self, network: Network, places: Iterable[Address], dialer: Dialer) -> None:
+        """Connect to the first node that relays transactions; ChainFault if there is none."""
+        fault = ChainFault("found no Bitcoin node")
         for host, port in places:
             try:
-                self._line = Line(host, port, network, relay=True)
-            except ChainFault as found:
-                fault = found
-            else:
+                self._line = Line(host, port, network, relay=True, dialer=dialer)
+            except ChainFault as error:
+                fault = error
+                continue
+            if not self._line.takes_no_transactions:
                 return
+            fault = ChainFault(self._line.takes_no_transactions)
+            self._line.close()
         raise fault
 
     def heard(self) -> Iterator[Seen]:

@@ -13,15 +13,19 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from btclib.block import Block
-
+from chain.blocks import transactions
+from chain.dial import DIRECT, Dialer
+from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import Server
 from chain.line import believed
-from chain.source import ChainFault, NotTaken, Seen, Tip
+from chain.rpc_transport import transport_for
+from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
 from taproot import Network
 
-_FILTERS_AT_ONCE = 200
+_FILTERS_AT_ONCE = 12
+"""The client reads replies of up to 8 MB. A usual filter has 50 kB in hex, and the largest possible one 600 kB."""
+
 _BLOCK_WAIT_S = 120.0
 _SCAN_WAIT_S = 3_600.0
 """For a look at all unspent coins, which takes minutes."""
@@ -32,8 +36,20 @@ _RATED = 3
 _CHAINS = {Network.MAINNET: "main"}
 """As it calls a network, where that is another name."""
 
-_STARTING, _NO_FILTERS, _HAS_IT = -28, -1, -27
-"""Its codes: it starts up; it has no index of filters; that transaction is in a block."""
+_STARTING, _NO_FILTER, _HAS_IT = -28, -1, -27
+"""Its codes: it starts up; it has no filter index, or is still building it; that transaction is in a block."""
+
+_REJECTED = (-22, -25, -26)
+"""The codes with which `sendrawtransaction` judges the transaction; others say nothing about it."""
+
+_UNKNOWN = b""
+"""Stands for a filter that the node does not have; a real one has its count at least."""
+
+_LONG_SCAN = 100
+_NO_INDEX = (
+    "has no block filter index, so every block is read whole and a first scan of mainnet takes hours; "
+    "set blockfilterindex=1 in bitcoin.conf"
+)
 
 _MOST_COINS = 100_000
 """No transaction has more outputs."""
@@ -59,23 +75,32 @@ class Login:
 class Core(Server):
     """See `chain.source.Source`."""
 
-    def __init__(self, file: Path, network: Network, url: str, login: Login) -> None:
+    def __init__(
+        self,
+        file: Path,
+        network: Network,
+        url: str,
+        login: Login,
+        dialer: Dialer = DIRECT,
+        reporter: Reporter = SILENT,
+    ) -> None:
         """ChainFault where it cannot be asked, or follows another chain."""
         from bitcoin_core_rpc import BitcoinCoreRpcClient
 
-        self.where = url
+        self.where, transport = url, transport_for(url, dialer)
         with self._said_plainly():
             self._client = (
-                BitcoinCoreRpcClient(url, user=login.user, password=login.password)
+                BitcoinCoreRpcClient(url, user=login.user, password=login.password, transport=transport)
                 if login.cookie is None
-                else BitcoinCoreRpcClient(url, cookie_path=login.cookie)
+                else BitcoinCoreRpcClient(url, cookie_path=login.cookie, transport=transport)
             )
         wanted = _CHAINS.get(network, network.value)
         self._network = network
         self._left, self._searched = dict[int, list[Seen]](), set[bytes]()
+        self._filters, self._warned = FilterCache(), False
         if self._state()["chain"] != wanted:
             raise ChainFault(f"{url}: it follows another chain than {wanted}")
-        super().__init__(file, network, url)
+        super().__init__(file, network, url, reporter)
 
     @contextmanager
     def _said_plainly(self) -> Iterator[None]:
@@ -125,7 +150,14 @@ class Core(Server):
 
     def follow(self) -> Tip:
         """Ask for the newest block, and the headers up to it."""
-        return self._catch_up(lambda: int(self._state()["blocks"]), self._headers)
+        tip = self._catch_up(lambda: int(self._state()["blocks"]), self._headers)
+        self._filters.expire(tip.hash)
+        return tip
+
+    def warnings(self) -> Sequence[str]:
+        """Say if the node has no filter index."""
+        tip = self._heads.height
+        return [f"{self.where} {_NO_INDEX}"] if self._fetch_filters(range(tip, tip + 1)) == [_UNKNOWN] else []
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         hashes = self._ask_all("getblockhash", [[height] for height in range(first, first + count)])
@@ -138,47 +170,46 @@ class Core(Server):
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
         """The blocks of these heights that may hold one of the scripts; of those it pruned, what is left unspent."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
-            heights = self._matching(scripts, start, min(start + _FILTERS_AT_ONCE - 1, last))
-            for height in heights:
-                if height < self.stored_from:
-                    left = self._unspent(scripts).get(height, ())
-                    if left:
-                        yield height, left
-                else:
+            heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
+            filters = self._filters.get(heights, self._heads.hash_at, self._fetch_filters)
+            if _UNKNOWN in filters and self._heads.height - start > _LONG_SCAN and not self._warned:
+                self._warned = True
+                self._reporter.warn(f"{self.where} {_NO_INDEX}")
+            for height, data in zip(heights, filters, strict=True):
+                with believed(self.where):
+                    may_match = data == _UNKNOWN or matches(self._heads.hash_at(height), data, scripts)
+                if may_match and height >= self.stored_from:
                     yield height, self._block(height)
+                elif may_match and (left := self._unspent(scripts).get(height)):
+                    yield height, left
+            self._reporter.progress(Step.BLOCKS, heights[-1], self._heads.height)
 
-    def _matching(self, scripts: Sequence[bytes], first: int, last: int) -> Sequence[int]:
-        """All of them where it has no index of filters."""
+    def _fetch_filters(self, heights: range) -> list[bytes]:
         from bitcoin_core_rpc import RpcError
 
-        heights = range(first, last + 1)
         calls = [("getblockfilter", [self._heads.hash_at(height).hex()]) for height in heights]
         with self._said_plainly():
-            said = self._client.call_batch(calls)
-        if all(isinstance(one, RpcError) and one.code == _NO_FILTERS for one in said):
-            return heights
-        self._raise_first(said)
+            replies = self._client.call_batch(calls)
+        replies = [
+            None if isinstance(reply, RpcError) and reply.code == _NO_FILTER else reply for reply in replies
+        ]
+        self._raise_first(replies)
         with believed(self.where):
-            return [
-                height
-                for height, one in zip(heights, said, strict=True)
-                if matches(self._heads.hash_at(height), bytes.fromhex(one["filter"]), scripts)
-            ]
+            return [_UNKNOWN if reply is None else bytes.fromhex(reply["filter"]) for reply in replies]
 
     def _block(self, height: int) -> Sequence[Seen]:
-        wanted = self._heads.hash_at(height)
-        said = self._ask("getblock", wanted.hex(), 0, wait_s=_BLOCK_WAIT_S)
+        block_hash = self._heads.hash_at(height)
+        reply = self._ask("getblock", block_hash.hex(), 0, wait_s=_BLOCK_WAIT_S)
         with believed(self.where):
-            block = Block.parse(bytes.fromhex(said), check_validity=False)
-            if block.header.hash != wanted:
-                raise ChainFault(f"{self.where}: not the block asked for")
-            block.assert_valid_structure()
-            return tuple(Seen.of(tx) for tx in block.transactions)
+            return transactions(bytes.fromhex(reply), block_hash)
 
     def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[Seen]]:
         """By height: a pruned node has no old blocks, and still knows every unspent coin."""
         new = [one for one in scripts if one not in self._searched]
         if new:
+            self._reporter.warn(
+                f"{self.where} is pruned: searching its UTXO set, which takes minutes on mainnet"
+            )
             wanted = [{"desc": f"raw({one.hex()})"} for one in new]
             said = self._ask("scantxoutset", "start", wanted, wait_s=_SCAN_WAIT_S)
             with believed(self.where):
@@ -201,20 +232,38 @@ class Core(Server):
             ]
             return median(rates) if rates else 0.0
 
+    def least_rate_kvb(self) -> int:
+        """Return the rate below which the node's mempool rejects transactions."""
+        try:
+            reply = self._ask("getmempoolinfo")
+            with believed(self.where):
+                return int(Decimal(reply["mempoolminfee"]) * 100_000_000)
+        except (
+            ChainFault
+        ):  # its `rpcwhitelist` may not have this call, and a rejection comes with its reason anyway
+            return 0
+
     # Sending.
 
     def send(self, raw: bytes) -> None:
-        """Have it pass a transaction on; one that it has already is not an error."""
+        """Broadcast a transaction; one that the node has already counts as accepted."""
         from bitcoin_core_rpc import RpcError
 
-        with self._said_plainly():
-            try:
-                self._client.call("sendrawtransaction", [raw.hex()])
-            except RpcError as error:
-                if error.code != _HAS_IT:
-                    # Its words stand between the address that the library names and the code.
-                    reason = str(error).rpartition(f"{self.where}: ")[2].partition(" (rpc error")[0][:160]
-                    raise NotTaken(f"the network refuses the transaction: {reason}") from None
+        try:
+            with self._said_plainly():
+                try:
+                    self._client.call("sendrawtransaction", [raw.hex()])
+                except RpcError as error:
+                    if error.code in _REJECTED:
+                        # Its words stand between the address that the library names and the code.
+                        reason = str(error).rpartition(f"{self.where}: ")[2].partition(" (rpc error")[0][:160]
+                        raise NotTaken(f"the network refuses the transaction: {reason}") from None
+                    if error.code != _HAS_IT:
+                        raise
+        except NotTaken:
+            raise
+        except ChainFault as fault:  # the request may have arrived, and only its reply been lost
+            raise NoEvidence(str(fault)) from None
 
 
 def _left_over(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Seen]]:

@@ -5,97 +5,76 @@ It can hide a payment, and invent none: each transaction is proven to be in a bl
 
 from __future__ import annotations
 
-import json
-import time
 from collections.abc import Iterable, Iterator, Sequence
-from hashlib import sha256
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 from btclib.tx import Tx
 
+from chain.electrum_histories import SUBSCRIBE, Entry, Histories
+from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, twice
 from chain.line import believed
-from chain.source import ChainFault, NotTaken, Seen, Tip
+from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
 from chain.wire import TextLine
 from taproot import Network
 
-_AT_ONCE = 500
 _TXS_AT_ONCE = 50
-_WAIT_S = 60.0
-_NUDGE = "blockchain.block.headers", (0, 10)
-_NUDGED = 6
-"""ElectrumX 2 holds small answers back for up to a second, until it has a kilobyte to send: ask for that, so often."""
 
 _SATS_KVB = 100_000
 """One bitcoin a kvB in sat/vB."""
-
-Call = tuple[str, Sequence[object]]
-_Place = tuple[int, str]
-"""A height, and the id of a transaction there as it is shown."""
 
 
 class Electrum(Server):
     """See `chain.source.Source`."""
 
-    def __init__(self, file: Path, network: Network, line: TextLine) -> None:
-        """`line` leads to the server; ChainFault where it is none, or follows another chain."""
-        self._line, self._known = line, dict[bytes, Sequence[_Place]]()
-        self._asked = self._size = 0
-        super().__init__(file, network, line.where)
-        # Without a greeting ElectrumX 2 answers nothing.
-        self._ask([("server.version", ["assent", ["1.4", "1.6"]])])
+    def __init__(self, file: Path, network: Network, line: TextLine, reporter: Reporter = SILENT) -> None:
+        """Greet the server at the other end of `line`; ChainFault if it is none."""
+        self._session = Session(line, self._notified)
+        self._histories = Histories(self._session, reporter)
+        self._tip: Tip | None = None
+        super().__init__(file, network, line.where, reporter)
+        try:
+            # Without a greeting ElectrumX 2 answers nothing.
+            self._session.ask([("server.version", ["assent", ["1.4", "1.6"]])])
+        except ChainFault:
+            self.close()
+            raise
 
-    def _ask(self, calls: Sequence[Call]) -> list[Any]:
-        """All at once, as one answer alone may be held back; errors stand among the answers."""
-        self._asked += self._size
-        self._size = len(calls) + 1
-        self._say(enumerate(calls))
-        said, end, nudges = dict[int, Any](), time.monotonic() + _WAIT_S, 0
-        while len(said) < len(calls):
-            if nudges < _NUDGED and self._line.is_quiet(0.02 * 2**nudges):
-                nudges += 1
-                self._say([(len(calls), _NUDGE)])
-                continue
-            with believed(self.where):
-                one = json.loads(self._line.hear(end))
-                # News, which we subscribed to by asking for the tip, and answers to nudges are nobody's.
-                at = -1 if "method" in one else int(one["id"]) - self._asked
-                if 0 <= at < len(calls):
-                    error = one.get("error")
-                    said[at] = one.get("result") if error is None else _Refused(error)
-        return [said[at] for at in range(len(calls))]
+    def _notified(self, method: str, params: Any) -> None:
+        if method == SUBSCRIBE:
+            self._histories.changed(str(params[0]))
 
-    def _say(self, calls: Iterable[tuple[int, Call]]) -> None:
-        lines = (
-            json.dumps({"jsonrpc": "2.0", "id": self._asked + at, "method": method, "params": list(params)})
-            for at, (method, params) in calls
-        )
-        self._line.say("".join(f"{line}\n" for line in lines).encode())
-
-    def _answers(self, calls: Sequence[Call]) -> list[Any]:
-        """As `_ask`; ChainFault for an error among them."""
-        said = self._ask(calls)
-        for one in said:
-            if isinstance(one, _Refused):
-                raise ChainFault(f"{self.where}: {one}")
-        return said
+    def warnings(self) -> Sequence[str]:
+        """Return none: that the server learns all addresses is the owner's choice."""
+        return ()
 
     # Headers.
 
     def follow(self) -> Tip:
-        """Ask for the newest block, and the headers up to it; what is known of addresses is asked anew."""
-        self._known.clear()
-        return self._catch_up(self._height, self._headers)
+        """Ask for the newest block, and for the headers up to it if it is a new one."""
+        known = self._heads.height
+        height, header = self._newest()
+        if self._tip is not None and self._tip == self._heads.tip and twice(header)[::-1] == self._tip.hash:
+            return self._tip
+        # Asked again only if another command stored later headers meanwhile, which would look like a server that lags.
+        tip = self._catch_up(
+            lambda: height if self._heads.height == known else self._newest()[0], self._headers
+        )
+        if tip != self._tip:
+            before, self._tip = self._tip or tip, tip
+            self._histories.new_block(reorganised=self._heads.hash_at(before.height) != before.hash)
+        return tip
 
-    def _height(self) -> int:
+    def _newest(self) -> tuple[int, bytes]:
+        [reply] = self._session.results([("blockchain.headers.subscribe", [])], nudge=self._tip is None)
         with believed(self.where):
-            return int(self._answers([("blockchain.headers.subscribe", [])])[0]["height"])
+            return int(reply["height"]), bytes.fromhex(reply.get("hex", ""))
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         with believed(self.where):
-            said = self._answers([("blockchain.block.headers", [first, count])])[0]
+            said = self._session.results([("blockchain.block.headers", [first, count])])[0]
             raw = bytes.fromhex("".join(said["headers"]) if "headers" in said else said["hex"])
             if not raw or len(raw) % 80:
                 raise ValueError("not the headers asked for")
@@ -105,33 +84,28 @@ class Electrum(Server):
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
         """The transactions of these scripts in the blocks of these heights."""
-        self._learn([one for one in scripts if one not in self._known])
-        found = {place for one in scripts for place in self._known[one] if first <= place[0] <= last}
-        for height, seen in groupby(self._proven(sorted(found)), key=lambda one: one[0]):
-            yield height, [one for _, _, one in sorted(seen, key=lambda one: one[1])]
+        entries = [entry for entry in self._histories.of(scripts) if max(1, first) <= entry[0] <= last]
+        for height, proven in groupby(self._proven(sorted(entries)), key=lambda item: item[0]):
+            yield height, [tx for _, _, tx in sorted(proven, key=lambda item: item[1])]
 
-    def _learn(self, scripts: Sequence[bytes]) -> None:
-        for at in range(0, len(scripts), _AT_ONCE):
-            part = scripts[at : at + _AT_ONCE]
-            hashes = [sha256(one).digest()[::-1].hex() for one in part]
-            said = self._answers([("blockchain.scripthash.get_history", [one]) for one in hashes])
-            with believed(self.where):
-                for script, history in zip(part, said, strict=True):
-                    self._known[script] = [(int(one["height"]), str(one["tx_hash"])) for one in history]
+    def indexed(self) -> Iterable[tuple[int, bytes]]:
+        """Return the confirmed transactions of the scripts that are subscribed to."""
+        return [entry for entry in self._histories.subscribed() if entry[0] > 0]
 
-    def _proven(self, places: Sequence[_Place]) -> Iterator[tuple[int, int, Seen]]:
-        """These transactions, each with its height and its place in the block."""
-        for at in range(0, len(places), _TXS_AT_ONCE):
-            part = places[at : at + _TXS_AT_ONCE]
-            said = self._answers(
-                [("blockchain.transaction.get", [txid]) for _, txid in part]
-                + [("blockchain.transaction.get_merkle", [txid, height]) for height, txid in part]
+    def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, Seen]]:
+        """Fetch these transactions; yield each with its height and its position in the block."""
+        for at in range(0, len(entries), _TXS_AT_ONCE):
+            batch = [(height, txid[::-1].hex()) for height, txid in entries[at : at + _TXS_AT_ONCE]]
+            replies = self._session.results(
+                [("blockchain.transaction.get", [txid]) for _, txid in batch]
+                + [("blockchain.transaction.get_merkle", [txid, height]) for height, txid in batch]
             )
             with believed(self.where):
                 for (height, txid), raw, proof in zip(
-                    part, said[: len(part)], said[len(part) :], strict=True
+                    batch, replies[: len(batch)], replies[len(batch) :], strict=True
                 ):
                     yield height, int(proof["pos"]), self._checked(txid, height, raw, proof)
+            self._reporter.progress(Step.BLOCKS, batch[-1][0], self._heads.height)
 
     def _checked(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> Seen:
         tx = Tx.parse(bytes.fromhex(raw))
@@ -150,34 +124,34 @@ class Electrum(Server):
     # Sending.
 
     def send(self, raw: bytes) -> None:
-        """Have it pass a transaction on; who has it already has taken it."""
-        shown = Seen.read(raw).txid[::-1].hex()
-        said, known = self._ask(
-            [("blockchain.transaction.broadcast", [raw.hex()]), ("blockchain.transaction.get", [shown])]
-        )
-        if isinstance(said, _Refused) and isinstance(known, _Refused):
-            raise NotTaken(f"the network refuses the transaction: {said}")
+        """Broadcast a transaction; one that the server has already counts as accepted."""
+        txid = Seen.read(raw).txid[::-1].hex()
+        try:
+            [reply] = self._session.ask([("blockchain.transaction.broadcast", [raw.hex()])])
+            if reply == txid or self._has(txid):
+                return
+        except ChainFault as fault:  # the request may have arrived, and only its reply been lost
+            raise NoEvidence(str(fault)) from None
+        if isinstance(reply, ErrorReply) and not reply.is_overload:
+            raise NotTaken(f"the network refuses the transaction: {reply}")
+        raise NoEvidence(f"{self.where} answers: {str(reply)[:160]}")
+
+    def _has(self, txid: str) -> bool:
+        [reply] = self._session.ask([("blockchain.transaction.get", [txid])])
+        with believed(self.where):
+            return not isinstance(reply, ErrorReply) and Tx.parse(bytes.fromhex(reply)).id.hex() == txid
 
     def rate(self) -> float:
-        """What it expects a transaction to pay that is in one of the next blocks; 0 where it does not know."""
-        [said] = self._answers([("blockchain.estimatefee", [6])])
+        """Return the server's estimate for the next six blocks (sat/vB); 0 where it has none."""
+        [reply] = self._session.results([("blockchain.estimatefee", [6])])
         with believed(self.where):
-            return max(0.0, float(said) * _SATS_KVB)
+            return max(0.0, float(reply) * _SATS_KVB)
+
+    def least_rate_kvb(self) -> int:
+        """Return 0: a server gives its reason when it rejects a transaction, so nothing is lost in silence."""
+        return 0
 
     def close(self) -> None:
-        """Hang up."""
-        self._line.close()
+        """Close the connection and the file."""
+        self._session.close()
         super().close()
-
-
-class _Refused:
-    """An error that the server answered."""
-
-    def __init__(self, said: object) -> None:
-        text = said.get("message", "") if isinstance(said, dict) else said
-        # Servers wrap the node's reason, and quote the transaction after it.
-        lines = [line.strip() for line in str(text).splitlines() if line.strip()]
-        self._text = next((one for one in lines if not one.endswith("network rules.")), "no reason given")
-
-    def __str__(self) -> str:
-        return "".join(one for one in self._text if one.isprintable())[:160]

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from btclib.block.block_header import BlockHeader
 
 from chain.headers import Headers
 from chain.line import believed
-from chain.source import ChainFault, Tip
+from chain.source import ChainFault, Reporter, Step, Tip
 from taproot import Network
 
 HEADS_AT_ONCE = 2_000
@@ -28,8 +28,8 @@ class Headed:
     stored_from = 0
     """The first height whose block it can show whole."""
 
-    def __init__(self, file: Path, network: Network) -> None:
-        self._heads = Headers(file, network)
+    def __init__(self, file: Path, network: Network, reporter: Reporter) -> None:
+        self._heads, self._reporter = Headers(file, network), reporter
 
     def block_at(self, height: int) -> bytes:
         """The hash of the block at this height; empty where none is known."""
@@ -48,6 +48,10 @@ class Headed:
         """The first height that may be younger than this."""
         return self._heads.height_at(time_s)
 
+    def indexed(self) -> Iterable[tuple[int, bytes]]:
+        """Return nothing: only an Electrum server lists transactions by script."""
+        return ()
+
     def close(self) -> None:
         """Let go of the file; harmless twice."""
         self._heads.close()
@@ -56,8 +60,8 @@ class Headed:
 class Server(Headed):
     """One server that is asked by height, and believed as far as its headers have their work."""
 
-    def __init__(self, file: Path, network: Network, where: str) -> None:
-        super().__init__(file, network)
+    def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
+        super().__init__(file, network, reporter)
         self.where = where
 
     def hash_at(self, height: int) -> bytes:
@@ -83,6 +87,7 @@ class Server(Headed):
                 if not heads.connect(batch, int(time.time())):
                     raise ChainFault(f"{self.where}: it follows a chain with less work than another")
                 at += len(batch)
+            self._reporter.progress(Step.HEADERS, at, tip)
         if tip < min(known, heads.height):
             raise ChainFault(f"{self.where}: it has not caught up: {heads.height - tip} blocks are missing")
         return heads.tip

@@ -24,6 +24,7 @@ from taproot import Network
 _TABLES = """
 CREATE TABLE IF NOT EXISTS head (height INTEGER PRIMARY KEY, raw BLOB, hash BLOB, filter BLOB) STRICT;
 CREATE INDEX IF NOT EXISTS by_hash ON head (hash);
+CREATE INDEX IF NOT EXISTS unfiltered ON head (height) WHERE filter IS NULL;
 """
 
 _MOST_RECENT = 5_000
@@ -33,7 +34,7 @@ _AHEAD_S = 2 * 3_600
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The last block of a difficulty period, and what the next period asks (compact)."""
+    """The last block of a difficulty period, and the compact target of the block right after it."""
 
     height: int
     hash: bytes
@@ -44,7 +45,7 @@ _STARTS = {
     Network.MAINNET: Start(
         951_551,  # from the spring of 2026
         bytes.fromhex("0000000000000000000195dd7790358834443ede81e6800d8c497aa58040790d"),
-        bytes.fromhex("170240c3"),
+        bytes.fromhex("1702068f"),
     )
 }
 """Elsewhere the genesis block is near enough."""
@@ -52,6 +53,11 @@ _STARTS = {
 
 def _work(headers: Iterable[bytes]) -> int:
     return sum(block_work(BlockHeader.parse(raw).bits) for raw in headers)
+
+
+def _tip(row: tuple[int, bytes, bytes]) -> Tip:
+    height, raw, block_hash = row
+    return Tip(height, block_hash, int.from_bytes(raw[68:72], "little"))
 
 
 class Headers:
@@ -85,10 +91,21 @@ class Headers:
     @property
     def tip(self) -> Tip:
         """The newest block."""
-        height, raw, found = self._db.execute(
-            "SELECT height, raw, hash FROM head ORDER BY height DESC LIMIT 1"
-        ).fetchone()
-        return Tip(height, found, int.from_bytes(raw[68:72], "little"))
+        return _tip(
+            self._db.execute("SELECT height, raw, hash FROM head ORDER BY height DESC LIMIT 1").fetchone()
+        )
+
+    @property
+    def filtered_tip(self) -> Tip:
+        """The newest block whose filter header is known; the oldest block if there is none."""
+        newest = "SELECT height, raw, hash FROM head WHERE filter IS NOT NULL ORDER BY height DESC LIMIT 1"
+        oldest = "SELECT height, raw, hash FROM head ORDER BY height LIMIT 1"
+        return _tip(self._db.execute(newest).fetchone() or self._db.execute(oldest).fetchone())
+
+    def height_of(self, block_hash: bytes) -> int | None:
+        """Return the height of a block of the best chain, or None."""
+        row = self._db.execute("SELECT height FROM head WHERE hash = ?", (block_hash,)).fetchone()
+        return None if row is None else int(row[0])
 
     def hash_at(self, height: int) -> bytes:
         """The hash at a height; empty where none is known."""
@@ -116,9 +133,9 @@ class Headers:
                 high = middle
         return low
 
-    def locator(self) -> list[bytes]:
-        """Hashes from the tip down, ever further apart, by which a peer finds where we part."""
-        found, height, step = [], self.height, 1
+    def locator(self, depth: int) -> list[bytes]:
+        """Return a block locator that starts this many blocks below the tip."""
+        found, height, step = [], self.height - depth, 1
         bottom = 0 if self._start is None else self._start.height
         while height > bottom:
             found.append(self.hash_at(height))
@@ -132,11 +149,10 @@ class Headers:
         Commands share this file, so another may have brought them meanwhile. ChainFault when they break a rule.
         """
         with self._writing():
-            query = "SELECT height FROM head WHERE hash = ?"
-            parent = self._db.execute(query, (batch[0].previous_block_hash,)).fetchone()
+            parent = self.height_of(batch[0].previous_block_hash)
             if parent is None:
                 raise ChainFault("headers that follow on nothing known")
-            rows = self._checked(batch, parent[0], now_s)
+            rows = self._checked(batch, parent, now_s)
             new = list(dropwhile(lambda row: self.hash_at(row[0]) == row[2], rows))
             if not new:
                 return True
@@ -220,9 +236,11 @@ class Headers:
         with self._writing():
             self._db.execute("UPDATE head SET filter = NULL")
 
-    def keep_filter_heads(self, first: int, heads: Sequence[bytes]) -> None:
-        """Write them down, from this height on."""
+    def keep_filter_heads(self, first: int, heads: Sequence[bytes], stop_hash: bytes) -> None:
+        """Store filter headers from this height up to the block `stop_hash`, unless that block was replaced."""
         with self._writing():
+            if self.hash_at(first + len(heads) - 1) != stop_hash:  # by another command that shares this file
+                raise ChainFault("the chain was reorganised during the sync; try again")
             rows = [(head, height) for height, head in enumerate(heads, first)]
             self._db.executemany("UPDATE head SET filter = ? WHERE height = ?", rows)
 

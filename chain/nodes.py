@@ -1,18 +1,19 @@
-"""The chain by compact block filters (BIP 157) from any Bitcoin nodes: none is told of an address.
+"""The chain from Bitcoin nodes over P2P, by compact block filters (BIP 157): no node learns an address.
 
-Two nodes are asked where two can be had: they must agree on every filter, or one of them hides a payment.
+Two nodes are asked where two can be had. They must agree on every filter header, or one of them hides a payment.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from statistics import median
 
 from btclib.p2p import (
     BlockFilterType,
-    BlockPayload,
     CFHeaders,
     CFilter,
     GetCFHeaders,
@@ -21,203 +22,302 @@ from btclib.p2p import (
     GetHeaders,
     Inventory,
     InventoryType,
-    Reject,
-    TxPayload,
 )
-from btclib.p2p import Headers as HeadersSaid
+from btclib.p2p import Headers as HeadersMessage
 from btclib.p2p.limits import PROTOCOL_VERSION
-from btclib.tx import Tx
 
+from chain.blocks import transactions
+from chain.broadcast import broadcast
+from chain.dial import DIRECT, Dialer
+from chain.discovery import PublicPeers
+from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import HEADS_AT_ONCE, Headed, twice
-from chain.line import Line, believed
-from chain.source import ChainFault, Disagreement, NotTaken, Seen, Tip
+from chain.line import Address, Line, believed
+from chain.peers import Peers
+from chain.source import SILENT, ChainFault, Disagreement, Reporter, Seen, Step, Tip
 from taproot import Network
 
-_FILTERS_AT_ONCE = 1_000
-_BLOCKS_AT_ONCE = 8
+_FILTERS_AT_ONCE = 250
+_BLOCKS_AT_ONCE = 4
+
 _BLOCK_WAIT_S = 120.0
-_ANSWER_WAIT_S = 10.0
-_FILTERS_WAIT_S = 600.0
-"""For all that are asked for at once: a node that is slow on purpose is left."""
+_FILTERS_WAIT_S = 300.0
+"""For one batch of filters: a peer that is slow on purpose is replaced."""
+
+_PRUNED_DEPTH = 288
+"""A pruned node serves this many of its newest blocks (BIP 159); Bitcoin Core disconnects when asked for others."""
+
+_NORMAL_LAG, _MOST_LAG = 1, 6
+"""A peer that is more blocks behind than the first is replaced if another can be had; than the second, in any case."""
 
 _RATED = 3
-"""So many of the newest blocks say what transactions pay."""
+"""The fee rate is taken from this many of the newest blocks."""
+
+_TRUSTED_FILTER_RATE, _TRUSTED_FILTER_FACTOR = 10.0, 3
+"""A `feefilter` is only a claim. It raises the rate up to 10 sat/vB, or to three times what the blocks paid."""
+
+
+class _PeerDropped(Exception):
+    """A peer failed and was dropped; the step begins again with the others."""
+
+
+def subsidy_sats(network: Network, height: int) -> int:
+    """Return the block subsidy at a height."""
+    return (50 * 100_000_000) >> (height // (150 if network is Network.REGTEST else 210_000))
 
 
 class Nodes(Headed):
     """See `chain.source.Source`."""
 
-    def __init__(self, file: Path, network: Network, places: Sequence[tuple[str, int]]) -> None:
-        """Dial until two answer; ChainFault when fewer do, but for one that is named alone."""
-        self._network = network
-        self._lines: list[Line] = []
-        troubles = []
-        for host, port in places:
-            try:
-                line = Line(host, port, network)
-            except ChainFault as fault:
-                troubles.append(str(fault))
-                continue
-            if line.has_filters:
-                self._lines.append(line)
-            else:
-                troubles.append(
-                    f"{line.where}: serves no block filters (Bitcoin Core: blockfilterindex=1, peerblockfilters=1)"
-                )
-                line.close()
-            if len(self._lines) == 2:
-                break
-        if len(self._lines) < min(2, len(places)) or not places:
-            self._hang_up()
-            raise ChainFault("; ".join(troubles[:3]) or "no Bitcoin node is named")
-        super().__init__(file, network)
+    def __init__(
+        self,
+        file: Path,
+        network: Network,
+        places: Sequence[Address] | PublicPeers,
+        dialer: Dialer = DIRECT,
+        reporter: Reporter = SILENT,
+    ) -> None:
+        """Connect to two nodes, or to one that is named alone; ChainFault if fewer answer."""
+        super().__init__(file, network, reporter)
+        self._network, self._dialer = network, dialer
+        self._peers, self._filters = Peers(network, places, dialer, reporter), FilterCache()
+        self._tips: dict[Line, int] = {}
+        try:
+            self._peers.required()
+        except BaseException:
+            self.close()
+            raise
 
     @property
     def where(self) -> str:
-        """Who answers."""
-        return " and ".join(line.where for line in self._lines)
+        """The connected peers."""
+        return " and ".join(line.where for line in self._peers.lines)
+
+    def warnings(self) -> Sequence[str]:
+        """Name the peers that are pruned or take no transactions."""
+        lines = self._peers.lines
+        pruned = [
+            f"{line.where} is pruned: it serves only its newest {_PRUNED_DEPTH} blocks"
+            for line in lines
+            if line.is_pruned
+        ]
+        return [*pruned, *(line.takes_no_transactions for line in lines if line.takes_no_transactions)]
 
     def hash_at(self, height: int) -> bytes:
-        """A hash of the block at this height and of its filter header; empty where none is known."""
-        found = self._heads.hash_at(height)
-        return found and twice(found + (self._heads.filter_head(height) or b""))
+        """Return a hash of the block at this height and of its filter header; empty where none is known."""
+        block_hash = self._heads.hash_at(height)
+        return block_hash and twice(block_hash + (self._heads.filter_head(height) or b""))
+
+    # Headers.
 
     def follow(self) -> Tip:
-        """Ask each for headers until none has new ones; the chain with the most work counts."""
-        for line in self._lines:
-            before = None
-            while (locator := self._heads.locator()) != before:
-                before = locator
-                batch = line.ask(GetHeaders(PROTOCOL_VERSION, locator), "headers", HeadersSaid.parse).headers
-                if batch:
-                    with believed(line.where):
-                        self._heads.connect(batch, int(time.time()))
-        tip = (
-            self._heads.tip
-        )  # not later: another command may bring a header whose filter header is not there yet
-        self._follow_filters(tip.height)
-        return tip
+        """Sync headers and filter headers; return the newest block whose filter header the peers agreed on."""
+        self._peers.new_round()
+        while True:
+            with suppress(_PeerDropped):
+                lines = self._peers.required()
+                self._sync_filter_heads(lines, self._common_height(lines))
+                self._peers.agreed()
+                # Not the common height: a peer that lags must not take back blocks that were agreed on before.
+                tip = self._heads.filtered_tip
+                self._filters.expire(tip.hash)
+                return tip
 
-    def _follow_filters(self, tip: int) -> None:
-        """Know a filter header for each block, and compare the newest known one: who was asked then may have lied."""
-        first, anew = self._heads.without_filter(), False
+    @contextmanager
+    def _asking(self, line: Line) -> Iterator[None]:
+        try:
+            yield
+        except ChainFault as fault:
+            self._peers.drop(line, fault)
+            raise _PeerDropped from None
+
+    def _common_height(self, lines: Sequence[Line]) -> int:
+        """Return the newest height of the best chain that all these peers have, and drop one that lags."""
+        newest = dict[Line, bytes]()
+        for line in lines:
+            with self._asking(line):
+                newest[line] = self._sync_headers(line)
+        for line in lines:
+            with self._asking(line):
+                if (
+                    self._heads.height_of(newest[line]) != self._heads.height
+                ):  # a block may have come meanwhile
+                    newest[line] = self._sync_headers(line)
+                self._check_lag(line, self._heads.height_of(newest[line]))
+        self._tips = {line: self._heads.height_of(newest[line]) or 0 for line in lines}
+        return min(self._tips.values())
+
+    def _check_lag(self, line: Line, height: int | None) -> None:
+        if height is None or self._heads.height - height > _MOST_LAG:
+            raise ChainFault(
+                f"{line.where}: it is more than {_MOST_LAG} blocks behind block {self._heads.height}, "
+                "or follows another chain"
+            )
+        lag = self._heads.height - height
+        if lag > _NORMAL_LAG and self._peers.add() is not None:
+            raise ChainFault(f"{line.where}: it is {lag} blocks behind")
+
+    def _sync_headers(self, line: Line) -> bytes:
+        """Store a peer's new headers; return the hash of its newest block on the best chain, empty if unknown.
+
+        A peer answers with nothing if its tip is in the locator. So the locator starts below our tip, and once more
+        further down: then the answer ends at the peer's tip.
+        """
+        for depth in (1, _MOST_LAG + 1):
+            locator = self._heads.locator(depth)
+            if newest := self._fetch_headers(line, locator):
+                return newest
+        return locator[0] if len(locator) == 1 else b""  # a chain that is shorter than the probe
+
+    def _fetch_headers(self, line: Line, locator: list[bytes]) -> bytes:
+        newest, height, start = b"", -1, locator
+        while batch := line.ask(
+            GetHeaders(PROTOCOL_VERSION, locator), "headers", HeadersMessage.parse
+        ).headers:
+            with believed(line.where):
+                is_best = self._heads.connect(batch, int(time.time()))
+            if not is_best:  # a fork with no more work than ours: the peer shares what comes before it
+                shared = [header.hash for header in batch if self._heads.height_of(header.hash) is not None]
+                return bytes(shared[-1] if shared else batch[0].previous_block_hash)
+            newest, before = batch[-1].hash, height
+            height = self._heads.height_of(newest) or 0
+            if len(batch) < HEADS_AT_ONCE:
+                break
+            if height <= before:
+                raise ChainFault(f"{line.where}: it sends the same headers again")
+            self._reporter.progress(Step.HEADERS, height, max(height, line.claimed_height))
+            locator = [newest, *start]  # Bitcoin Core disconnects for more than 101 hashes
+        return newest
+
+    def _sync_filter_heads(self, lines: Sequence[Line], tip: int) -> None:
+        """Store a filter header for each block. The newest known one is compared again: its source may have lied."""
+        first, restarted = self._heads.without_filter(), False
         first = max(self.first, tip if first is None else min(tip, first - 1))
         while first <= tip:
             last = min(first + HEADS_AT_ONCE - 1, tip)
-            said = [self._filter_heads(line, first, last) for line in self._lines]
-            if any(one != said[0] for one in said):
+            stop_hash = self._heads.hash_at(last)
+            heads, *others = (self._filter_heads(line, first, last, stop_hash) for line in lines)
+            if any(other != heads for other in others):
+                self._peers.disagreed()
                 raise Disagreement(
                     f"{self.where} do not agree about the blocks from {first} on: name other nodes"
                 )
-            if self._heads.fits(first, said[0][:2]):
-                self._heads.keep_filter_heads(first, said[0][1:])
+            if self._heads.fits(first, heads[:2]):
+                self._heads.keep_filter_heads(first - 1, heads, stop_hash)
+                self._reporter.progress(Step.FILTER_HEADERS, last, tip)
                 first = last + 1
-            elif anew:
+            elif restarted:
                 raise ChainFault(f"{self.where}: filter headers that do not follow")
             else:
                 self._heads.forget_filter_heads()
-                first, anew = self.first, True
+                first, restarted = self.first, True
 
-    def _filter_heads(self, line: Line, first: int, last: int) -> Sequence[bytes]:
-        """Those of these heights, after the one before them."""
-        question = GetCFHeaders(BlockFilterType.BASIC, first, self._heads.hash_at(last))
-        said = line.ask(question, "cfheaders", CFHeaders.parse)
-        if len(said.filter_headers) != last - first + 1:
-            raise ChainFault(f"{line.where}: not the filter headers asked for")
-        return said.previous_filter_header, *said.filter_headers
+    def _filter_heads(self, line: Line, first: int, last: int, stop_hash: bytes) -> Sequence[bytes]:
+        """Fetch the filter headers of these heights, preceded by the one before them."""
+        with self._asking(line):
+            reply = line.ask(
+                GetCFHeaders(BlockFilterType.BASIC, first, stop_hash), "cfheaders", CFHeaders.parse
+            )
+            heads = reply.filter_headers
+            if len(heads) != last - first + 1 or reply.stop_hash != stop_hash:
+                raise ChainFault(f"{line.where}: not the filter headers asked for")
+            return reply.previous_filter_header, *heads
 
     # Blocks.
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """The blocks of these heights whose filter may hold one of the scripts, in order."""
+        """Yield the blocks of these heights whose filter matches one of the scripts, in order."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
-            stop = min(start + _FILTERS_AT_ONCE - 1, last)
-            found = list(self._matching(scripts, start, stop))
-            for at in range(0, len(found), _BLOCKS_AT_ONCE):
-                yield from self._fetched(found[at : at + _BLOCKS_AT_ONCE])
+            heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
+            filters = self._filters.get(heights, self.hash_at, self._fetch_filters)
+            with believed(self.where):
+                matching = [
+                    height
+                    for height, data in zip(heights, filters, strict=True)
+                    if matches(self._heads.hash_at(height), data, scripts)
+                ]
+            for at in range(0, len(matching), _BLOCKS_AT_ONCE):
+                batch = matching[at : at + _BLOCKS_AT_ONCE]
+                yield from self._fetch_blocks(batch)
+                self._reporter.progress(Step.BLOCKS, batch[-1], self._heads.height)
+            self._reporter.progress(Step.BLOCKS, heights[-1], self._heads.height)
 
-    def _matching(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, bytes]]:
-        line = self._lines[0]
-        line.say(GetCFilters(BlockFilterType.BASIC, first, self._heads.hash_at(last)))
-        end = time.monotonic() + _FILTERS_WAIT_S
-        for height in range(first, last + 1):
-            message = line.hear("cfilter", wait_s=min(_ANSWER_WAIT_S, end - time.monotonic()))
+    def _fetch_filters(self, heights: range) -> list[bytes]:
+        return self._peers.first_answer(
+            partial(self._filters_from, heights), lambda line: self._is_behind(line, heights[-1])
+        )
+
+    def _filters_from(self, heights: range, line: Line) -> list[bytes]:
+        line.say(GetCFilters(BlockFilterType.BASIC, heights[0], self._heads.hash_at(heights[-1])))
+        end, filters = time.monotonic() + _FILTERS_WAIT_S, []
+        for height in heights:
+            message = line.hear("cfilter", wait_s=min(line.wait_s, end - time.monotonic()))
             with believed(line.where):
-                said = CFilter.parse(message.payload)
-                head, block_hash = self._heads.filter_head(height), self._heads.hash_at(height)
-                before = self._heads.filter_head(height - 1) if height else bytes(32)
-                # The very first one has no filter header before it here: the next one vouches for it.
-                made = None if before is None else twice(twice(said.filter_bytes) + before[::-1])[::-1]
-                if said.block_hash != block_hash or made not in {None, head}:
-                    raise ChainFault(f"{line.where}: not the filter of block {height}")
-                if matches(block_hash, said.filter_bytes, scripts):
-                    yield height, block_hash
+                reply = CFilter.parse(message.payload)
+            before = self._heads.filter_head(height - 1) if height else bytes(32)
+            head = twice(twice(reply.filter_bytes) + (before or b"")[::-1])[::-1]
+            if reply.block_hash != self._heads.hash_at(height) or head != self._heads.filter_head(height):
+                raise ChainFault(f"{line.where}: not the filter of block {height}")
+            filters.append(reply.filter_bytes)
+        return filters
 
-    def _fetched(self, wanted: Sequence[tuple[int, bytes]]) -> Iterator[tuple[int, Sequence[Seen]]]:
-        line = self._lines[0]
-        line.say(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, found) for _, found in wanted]))
-        for height, block_hash in wanted:
+    def _fetch_blocks(self, heights: Sequence[int]) -> list[tuple[int, Sequence[Seen]]]:
+        def lacks(line: Line) -> str:
+            if line.is_pruned and self._heads.height - heights[0] >= _PRUNED_DEPTH:
+                return (
+                    f"{line.where} is pruned and no longer serves block {heights[0]}; name an unpruned node"
+                )
+            return self._is_behind(line, heights[-1])
+
+        return self._peers.first_answer(partial(self._blocks_from, heights), lacks)
+
+    def _blocks_from(self, heights: Sequence[int], line: Line) -> list[tuple[int, Sequence[Seen]]]:
+        hashes = [self._heads.hash_at(height) for height in heights]
+        line.say(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
+        blocks: list[tuple[int, Sequence[Seen]]] = []
+        for height, block_hash in zip(heights, hashes, strict=True):
             message = line.hear("block", "notfound", wait_s=_BLOCK_WAIT_S)
             if message.command == "notfound":
                 raise ChainFault(f"{line.where}: it no longer has block {height} (a pruned node?)")
             with believed(line.where):
-                block = BlockPayload.parse(message.payload, check_validity=False).block
-                if block.header.hash != block_hash:
-                    raise ChainFault(f"{line.where}: not the block asked for")
-                block.assert_valid_structure()
-                seen = tuple(Seen.of(tx) for tx in block.transactions)
-            yield height, seen
+                blocks.append((height, transactions(message.payload, block_hash)))
+        return blocks
+
+    def _is_behind(self, line: Line, height: int) -> str:
+        return (
+            f"{line.where} does not have block {height} yet" if self._tips.get(line, height) < height else ""
+        )
+
+    # Fees and broadcast.
 
     def rate(self) -> float:
-        """What transactions paid, from what their miners took (sat/vB).
+        """Return the median of the newest blocks' average fee rates (sat/vB), raised to the peers' `feefilter`."""
+        tip = min(self._tips.values(), default=self._heads.height)
+        heights, rates = range(max(self.first, tip - _RATED + 1), tip + 1), []
+        for height, (coinbase, *others) in self._fetch_blocks(heights) if heights else ():
+            if others:
+                fees = sum(sats for _, sats in coinbase.pays) - subsidy_sats(self._network, height)
+                rates.append(max(0, fees) / sum(tx.vsize for tx in others))
+        paid = median(rates) if rates else 0.0
+        trusted = max(_TRUSTED_FILTER_RATE, _TRUSTED_FILTER_FACTOR * paid)
+        return max(paid, min(self.least_rate_kvb() / 1000, trusted))
 
-        On average in one block, and of the newest blocks the middle one: somebody's slip of a fee sets no rate.
-        """
-        tip = self._heads.height
-        heights = range(max(self.first, tip - _RATED + 1), tip + 1)
-        rates = []
-        for height, seen in self._fetched([(height, self._heads.hash_at(height)) for height in heights]):
-            subsidy = (50 * 100_000_000) >> (height // (150 if self._network is Network.REGTEST else 210_000))
-            minted, *rest = seen
-            if rest:
-                fees = sum(sats for _, sats in minted.pays) - subsidy
-                rates.append(max(0, fees) / sum(one.vsize for one in rest))
-        return median(rates) if rates else 0.0
-
-    # Sending.
+    def least_rate_kvb(self) -> int:
+        """Return the lowest `feefilter` of the peers that take transactions: one peer is enough to relay."""
+        return min(
+            (line.fee_filter_kvb for line in self._peers.lines if not line.takes_no_transactions), default=0
+        )
 
     def send(self, raw: bytes) -> None:
-        """Give a transaction to each node; NotTaken when all say why not."""
-        tx, faults = Tx.parse(raw), []
-        for line in self._lines:
-            try:
-                self._give(line, tx)
-            except ChainFault as fault:
-                faults.append(fault)
-        if len(faults) == len(self._lines):
-            raise next((fault for fault in faults if not isinstance(fault, NotTaken)), faults[0])
+        """Broadcast a transaction; see `chain.broadcast`."""
 
-    @staticmethod
-    def _give(line: Line, tx: Tx) -> None:
-        """Bitcoin Core refuses in silence; btcd says why, also of a transaction that it has already."""
-        line.say(TxPayload(tx, True))
-        line.say(GetData([Inventory(InventoryType.MSG_WITNESS_TX, tx.id)]))
-        refused, end = None, time.monotonic() + _ANSWER_WAIT_S
-        while True:
-            message = line.hear("tx", "notfound", "reject", wait_s=end - time.monotonic())
-            if message.command == "tx" or (message.command == "notfound" and refused is None):
-                return
-            if message.command == "notfound":
-                raise NotTaken(f"the network refuses the transaction: {refused}")
-            with believed(line.where):
-                refused = Reject.parse(message.payload).reason
+        def connect(address: Address) -> Line:
+            return Line(*address, self._network, relay=True, dialer=self._dialer)
+
+        broadcast(raw, self._peers.addresses(), connect, self._reporter)
 
     def close(self) -> None:
-        """Hang up."""
-        self._hang_up()
+        """Close the connections and the file."""
+        self._peers.close()
         super().close()
-
-    def _hang_up(self) -> None:
-        for line in self._lines:
-            line.close()

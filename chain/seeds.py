@@ -1,48 +1,58 @@
-"""Bitcoin nodes to begin with, where nobody names one: those that the network's own seeds know."""
+"""Finds public Bitcoin nodes through the DNS seeds."""
 
 from __future__ import annotations
 
+import ipaddress
 import secrets
 import socket
-from collections.abc import Sequence
-from itertools import zip_longest
+from collections.abc import Iterator
 
-from chain.line import PORTS
+from chain.dial import DIRECT, Dialer
+from chain.line import PORTS, Address
 from taproot import Network
 
-_SEEDS = {
+SEEDS = {
     Network.MAINNET: (
-        "seed.bitcoin.sipa.be",
         "seed.bitcoin.sprovoost.nl",
         "dnsseed.emzy.de",
         "seed.bitcoin.wiz.biz",
+        "seed.mainnet.achownodes.xyz",
     ),
     Network.TESTNET4: ("seed.testnet4.bitcoin.sprovoost.nl", "seed.testnet4.wiz.biz"),
-    Network.SIGNET: ("seed.signet.bitcoin.sprovoost.nl",),
+    Network.SIGNET: ("seed.signet.bitcoin.sprovoost.nl", "seed.signet.achownodes.xyz"),
     Network.REGTEST: (),
 }
+"""Bitcoin Core's seeds (`kernel/chainparams.cpp`), without the three that it marks as unable to select by `x49`."""
 
 _WITH_FILTERS = "x49."
-"""Before a seed's name: only nodes with the whole chain, witnesses and block filters."""
+"""Asks a seed for nodes with NODE_NETWORK, NODE_WITNESS and NODE_COMPACT_FILTERS only."""
 
-_TRIED = 8
+_PER_SEED = 6
 
 
-def found(network: Network) -> Sequence[tuple[str, int]]:
-    """Some nodes of this network that serve block filters; none without a resolver.
+def found(network: Network, dialer: Dialer = DIRECT) -> Iterator[Address]:
+    """Yield addresses of nodes that serve block filters. A seed is asked only when its turn comes.
 
-    The seeds take turns: the operator of one of them must not name both nodes that are to watch each other.
+    The seeds take turns, so that one operator does not choose both nodes that check each other.
     """
-    draw = secrets.SystemRandom()
-    seeds = draw.sample(_SEEDS[network], len(_SEEDS[network]))
-    turns = zip_longest(*(draw.sample(told, len(told)) for told in (_told(seed, network) for seed in seeds)))
-    places = dict.fromkeys(place for turn in turns for place in turn if place is not None)
-    return list(places)[:_TRIED]
+    seeds = secrets.SystemRandom().sample(SEEDS[network], len(SEEDS[network]))
+    answers = [_hosts(_WITH_FILTERS + seed, dialer) for seed in seeds]
+    for _ in range(_PER_SEED):
+        for hosts in answers:
+            if (host := next(hosts, None)) is not None:
+                yield host, PORTS[network]
 
 
-def _told(seed: str, network: Network) -> list[tuple[str, int]]:
+def _hosts(name: str, dialer: Dialer) -> Iterator[str]:
+    if dialer.proxy_for(name):
+        yield name  # the proxy resolves it, and connects to one of its nodes
+        return
     try:
-        answers = socket.getaddrinfo(_WITH_FILTERS + seed, PORTS[network], type=socket.SOCK_STREAM)
+        answers = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG)
     except OSError:
-        return []
-    return sorted({(str(address[0]), PORTS[network]) for *_, address in answers})
+        return
+    # A seed must not make us connect to a machine in the owner's own network.
+    hosts = [
+        host for host in {str(address[0]) for *_, address in answers} if ipaddress.ip_address(host).is_global
+    ]
+    yield from secrets.SystemRandom().sample(hosts, len(hosts))

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import TYPE_CHECKING, Protocol
 
 from taproot import OutPoint
@@ -12,11 +13,37 @@ if TYPE_CHECKING:
     from btclib.tx import Tx
 
 Progress = Callable[[int, int], None]
-"""Told, now and then, how many blocks of how many were looked at."""
+"""Called now and then with the height that a scan has reached, and the height of the tip."""
+
+
+class Step(StrEnum):
+    """A part of a sync that can take long."""
+
+    HEADERS = "block headers"
+    FILTER_HEADERS = "filter headers"
+    ADDRESSES = "addresses"
+    BLOCKS = "scanning blocks"
+
+
+class Reporter:
+    """Receives what a source has to say while it works. This base class discards it."""
+
+    def progress(self, step: Step, done: int, total: int) -> None:
+        """Note that a step has reached `done` of `total`: heights, or a count of addresses."""
+
+    def warn(self, text: str) -> None:
+        """Show one line to the user."""
+
+
+SILENT = Reporter()
 
 
 class ChainFault(Exception):
     """No answer, or none that can be believed; the text is one line for a person."""
+
+    def __init__(self, text: str) -> None:
+        # It may quote a peer, which must not move the terminal's cursor.
+        super().__init__("".join(char if char.isprintable() else ascii(char)[1:-1] for char in text))
 
 
 class Disagreement(ChainFault):
@@ -25,6 +52,10 @@ class Disagreement(ChainFault):
 
 class NotTaken(ChainFault):
     """The network refused a transaction, and says why."""
+
+
+class NoEvidence(ChainFault):
+    """A transaction was handed over, and nothing shows whether it was accepted: it may be mined, or not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,11 +143,30 @@ class Source(Protocol):
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
         """The blocks of these heights that may hold one of the scripts, in order, with all their transactions."""
 
+    def indexed(self) -> Iterable[tuple[int, bytes]]:
+        """Return height and txid of the confirmed transactions that the source lists for the scripts asked so far.
+
+        Only an Electrum server has such a list, and it may add to a block that was scanned already.
+        """
+
     def send(self, raw: bytes) -> None:
-        """Give a transaction to the network; NotTaken when it refuses and says so."""
+        """Broadcast a transaction, and return only with evidence that it was accepted.
+
+        Evidence is acceptance by Bitcoin Core's RPC or an Electrum server, or a peer that serves or announces it.
+
+        Raises:
+            NotTaken: it was rejected, with a reason.
+            NoEvidence: it was handed over, and may or may not have been accepted.
+        """
 
     def rate(self) -> float:
         """What transactions pay now (sat/vB), by the newest blocks where the source tells of them."""
+
+    def least_rate_kvb(self) -> int:
+        """Return the fee rate below which the source says that it drops transactions (sat/kvB); 0 if unknown."""
+
+    def warnings(self) -> Sequence[str]:
+        """Return what the owner should know about this source, a line each."""
 
     def close(self) -> None:
         """Let go of the line; harmless twice."""

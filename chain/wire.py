@@ -8,6 +8,7 @@ import ssl
 import time
 from hashlib import sha256
 
+from chain.dial import DIRECT, Dialer, join_address
 from chain.line import believed
 from chain.source import ChainFault
 
@@ -18,10 +19,16 @@ _WAIT_S = 10.0
 class TextLine:
     """One connection. `pinned` is the SHA-256 of its certificate; without one an authority must vouch for it."""
 
-    def __init__(self, host: str, port: int, *, secure: bool, pinned: bytes = b"") -> None:
-        self.where, self._heard = f"{host}:{port}", b""
+    def __init__(
+        self, host: str, port: int, *, secure: bool, pinned: bytes = b"", dialer: Dialer = DIRECT
+    ) -> None:
+        self.where, self._heard = join_address(host, port), b""
+        self._wait_s = dialer.timeout_s(host, _WAIT_S)
+        try:
+            self._socket = dialer.connect(host, port, self._wait_s)
+        except OSError as error:
+            raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         with believed(self.where):
-            self._socket = socket.create_connection((host, port), _WAIT_S)
             if secure:
                 self._socket = self._secured(self._socket, host, pinned)
 
@@ -35,7 +42,7 @@ class TextLine:
             plain.close()
             raise ChainFault(
                 f"{self.where}: nobody vouches for its certificate ({error.verify_message}); "
-                "name it under `certificate`, if it is the right one"
+                "if it is the right one, give its SHA-256 with `assent chain use URL --certificate HEX`"
             ) from None
         shown = sha256(made.getpeercert(binary_form=True) or b"").digest()
         if pinned and shown != pinned:
@@ -46,7 +53,7 @@ class TextLine:
     def say(self, data: bytes) -> None:
         """Send it all."""
         with believed(self.where):
-            self._socket.settimeout(_WAIT_S)
+            self._socket.settimeout(self._wait_s)
             self._socket.sendall(data)
 
     def is_quiet(self, for_s: float) -> bool:

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import click
 
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, NoEvidence, Seen
 from cluster.cli.backup import backup_file
 from cluster.cli.book import book_of, wallet_of
 from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.clients import as_client
 from cluster.cli.money.purse import Known, purse
+from cluster.cli.money.sync_progress import SyncProgress
 from cluster.cli.psbt_files import PsbtFile
 from cluster.cli.sign import ask, give_partly
 from cluster.cli.values import duration_s
@@ -342,17 +343,22 @@ def _sent(call: Call, wallet: Wallet, raw: bytes) -> bool:
     place = call.place("client")
     config = read_config(place)
     try:
-        source = reach(place.headers_file, config.network, config.chain)
+        source = reach(
+            place.headers_file, config.network, config.chain, config.socks, SyncProgress(call.output.talk)
+        )
         try:
             source.send(raw)
         finally:
             source.close()
+    except NoEvidence as fault:
+        call.output.talk(f"  it may not have reached the network: {fault}")
+        return False
     except ChainFault as fault:
         call.output.talk(f"  not sent from here: {fault}")
         return False
     with Book.opened(place, wallet) as book:
         book.take([Seen.read(raw)])
-    call.output.talk("signed and sent; it has happened once a block has it (`assent history`)")
+    call.output.talk("signed and broadcast; it has happened once a block has it (`assent history`)")
     return True
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from chain.announced import Announcements
+from chain.dial import Dialer
 from chain.source import ChainFault
 from cluster.errors import ConfigError
 from cluster.holdings.book import Book
@@ -16,13 +17,13 @@ from cluster.holdings.states import OnChain
 class Coming:
     """Listens for one wallet, and dials again after a fault; `trouble` says why nothing is heard."""
 
-    def __init__(self, book: Book, places: Sequence[ChainPlace]) -> None:
+    def __init__(self, book: Book, places: Sequence[ChainPlace], socks: str) -> None:
         """ConfigError where only servers are named."""
         if places and not any(isinstance(one, NodePlace) for one in places):
             raise ConfigError(
                 "only a Bitcoin node announces payments: add its HOST:PORT to `chain` in config.yaml"
             )
-        self._book, self._places = book, places
+        self._book, self._places, self._dialer = book, places, Dialer(socks)
         self._line: Announcements | None = None
         self.trouble = ""
 
@@ -31,7 +32,9 @@ class Coming:
         found: list[dict[str, object]] = []
         network, query = self._book.wallet.network, "SELECT place FROM script WHERE script = ? AND branch = 0"
         try:
-            self._line = self._line or Announcements(network, nodes_of(network, self._places))
+            if self._line is None:
+                nodes = nodes_of(self._book.file.parent, network, self._places, self._dialer)
+                self._line = Announcements(network, nodes, self._dialer)
             for seen in self._line.heard():
                 txid = seen.txid[::-1].hex()
                 found += [

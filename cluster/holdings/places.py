@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.state_store.config import is_loopback
+from chain.dial import is_onion, join_address
+from cluster.state_store.config import is_loopback, quoted
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
 
-__all__ = ["ChainPlace", "CorePlace", "ElectrumPlace", "NodePlace", "read_chain"]
+__all__ = ["ChainPlace", "CorePlace", "ElectrumPlace", "NodePlace", "read_chain", "write_chain"]
 
 _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
@@ -56,6 +58,29 @@ def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
     return tuple(_place(one) for one in (tree.items if isinstance(tree, Sequence) else (tree,)))
 
 
+def write_chain(places: Iterable[ChainPlace]) -> list[str]:
+    """Return the lines of config.yaml that name these backends."""
+    lines = [f"  {'  ' if at else '- '}{line}" for place in places for at, line in enumerate(_written(place))]
+    return ["chain:", *lines] if lines else []
+
+
+def _written(place: ChainPlace) -> list[str]:
+    if isinstance(place, NodePlace):
+        return [f'"{quoted(place.where)}"']
+    fields: dict[str, object]
+    if isinstance(place, ElectrumPlace):
+        url = f"{'ssl' if place.secure else 'tcp'}://{join_address(place.host, place.port)}"
+        fields = {"kind": "electrum", "url": url, "certificate": place.certificate.hex()}
+    else:
+        fields = {
+            "kind": "core",
+            "url": place.url,
+            "cookie_file": place.cookie_file,
+            "password_file": place.password_file,
+        }
+    return [f'{key}: "{quoted(str(value))}"' for key, value in fields.items() if value]
+
+
 def _place(tree: Node) -> ChainPlace:
     if isinstance(tree, Scalar | Sequence):
         if not _HOST.fullmatch(need_text(tree, _HINT)):
@@ -86,7 +111,9 @@ def _electrum(fields: Fields) -> ElectrumPlace:
 def _core(fields: Fields) -> CorePlace:
     hint = "write http://127.0.0.1:8332, or https:// and another machine"
     scheme, host, port = _url(fields, ("http", "https"), hint)
-    if scheme == "http" and not is_loopback(host):
+    if (
+        scheme == "http" and not is_loopback(host) and not is_onion(host)
+    ):  # Tor encrypts up to an onion service
         at = fields.need("url", hint)
         raise ProfileError(
             at.line, at.path, "is not this machine, and its password would travel for all to read"
@@ -95,8 +122,7 @@ def _core(fields: Fields) -> CorePlace:
     if (files[0] is None) == (files[1] is None):
         at = fields.need("url", hint)
         raise ProfileError(at.line, at.path, "name its cookie_file, or a password_file with USER:PASSWORD")
-    shown = f"[{host}]" if ":" in host else host
-    return CorePlace(f"{scheme}://{shown}:{port}", *files)
+    return CorePlace(f"{scheme}://{join_address(host, port)}", *files)
 
 
 def _url(fields: Fields, schemes: tuple[str, ...], hint: str) -> tuple[str, str, int]:

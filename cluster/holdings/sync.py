@@ -39,8 +39,28 @@ def follow(book: Book, source: Source, used: Sequence[int], since_s: int, progre
         hashes = [(at, source.hash_at(at)) for at in range(start, last + 1)]
         _read(book, source, used, start, last)
         book.have_read(hashes)
-        progress(last - first + 1, tip.height - first + 1)
+        progress(last, tip.height)
+    _read_missed(book, source, used, since_s, tip.height)
     return tip
+
+
+def _read_missed(book: Book, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
+    """Read blocks again in which the source lists a transaction that the wallet lacks.
+
+    An Electrum server announces a block before the scripts that it changed, so a scan can come too early.
+    """
+    tried: set[int] = set()
+    while listed := {
+        (height, txid) for height, txid in source.indexed() if height <= tip and height not in tried
+    }:
+        missed = listed - set(book.rows("SELECT height, txid FROM tx WHERE height IS NOT NULL"))
+        oldest = source.height_at(since_s - _SLACK_S)
+        heights = sorted({height for height, _ in missed if height >= oldest})
+        if not heights:
+            return
+        for height in heights:
+            _read(book, source, used, height, height)
+        tried.update(heights)
 
 
 def _read(book: Book, source: Source, used: Sequence[int], first: int, last: int) -> None:

@@ -96,7 +96,8 @@ class ChainWatch:
 
     def _look(self) -> None:
         if self._source is None:
-            self._source = reach(self._place.headers_file, self._config.network, self._config.chain)
+            config = self._config
+            self._source = reach(self._place.headers_file, config.network, config.chain, config.socks)
         source, wallets = self._source, self._watched()
         tip = source.follow()
         seen = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import repeat
 from pathlib import Path
 
 import pytest
 from btclib.p2p import GetHeaders, Headers, Reject, Verack
 from coincurve import PublicKey
+from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer, a_chain
+from worlds.reports import Reports
 
 from chain.line import Line
 from chain.nodes import Nodes
-from chain.source import ChainFault, NotTaken
+from chain.source import ChainFault
 from cluster.errors import StateError
 from cluster.holdings.book import Book
 from cluster.holdings.places import NodePlace
@@ -83,7 +86,7 @@ def test_a_node_that_never_falls_silent_is_not_heard_for_ever() -> None:
 def test_a_node_that_refuses_again_and_again_is_not_heard_for_ever(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("chain.nodes._ANSWER_WAIT_S", 0.5)
+    monkeypatch.setattr("chain.broadcast.EVIDENCE_WAIT_S", 0.5)
     tx = BLOCKS[1].transactions[0].serialize(include_witness=True)
     with PaperPeer(BLOCKS) as peer:
         peer.answers["tx"] = lambda asked: repeat(Reject("tx", 0x10, "no", bytes(32)))
@@ -93,17 +96,36 @@ def test_a_node_that_refuses_again_and_again_is_not_heard_for_ever(
         nodes.close()
 
 
-def test_a_transaction_is_refused_when_all_nodes_say_so(tmp_path: Path) -> None:
-    tx = BLOCKS[1].transactions[0].serialize(include_witness=True)
-    with PaperPeer(BLOCKS) as one, PaperPeer(BLOCKS) as other:
-        one.answers["tx"] = lambda asked: [Reject("tx", 0x10, "no", bytes(32))]
-        nodes = Nodes(tmp_path / "headers", Network.REGTEST, [one.place, other.place])
-        nodes.send(tx)
-        other.__exit__()
-        with pytest.raises(ChainFault) as fault:
-            nodes.send(tx)
-        assert not isinstance(fault.value, NotTaken), "the silent one may have passed it on"
-        nodes.close()
+def test_each_filter_is_fetched_once_although_coins_move_the_gap(book: Book) -> None:
+    blocks = a_chain([WALLET.script(WalletPath(0, index)) for index in (12, 8, 4)])
+    with PaperPeer(blocks) as peer:
+        assert held(book, peer) == [1, 2, 3]
+        assert peer.asked.count("getcfilters") == 1
+
+
+def test_a_wrong_filter_is_fetched_from_the_other_node(book: Book) -> None:
+    with PaperPeer(BLOCKS) as liar, PaperPeer(BLOCKS) as honest:
+        liar.filters = PaperPeer(BLOCKS, hidden=[2]).filters
+        liar.answers["getcfheaders"] = honest._getcfheaders
+        assert held(book, liar, honest) == [2, 4]
+
+
+def test_a_long_sync_reports_each_step(book: Book, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("chain.nodes.HEADS_AT_ONCE", 2)
+    reports, blocks = Reports(), a_long_chain([OTHER] * 240)
+    with CorePeer(blocks) as peer:
+        peer.answers["getheaders"] = lambda asked: [Headers(peer._getheaders(asked)[0].headers[:2])]
+        with closing(
+            Nodes(book.file.with_name("headers"), Network.REGTEST, [peer.place], reporter=reports)
+        ) as nodes:
+            assert follow(book, nodes, (0, 0), 0, lambda done, of: None).height == 240
+    assert {step for step, _, _ in reports.steps} == {"block headers", "filter headers", "scanning blocks"}
+    assert reports.warnings == []
+
+
+def test_a_node_of_another_network_is_named(tmp_path: Path) -> None:
+    with PaperPeer(BLOCKS) as peer, pytest.raises(ChainFault, match="is it a Bitcoin node on signet"):
+        Nodes(tmp_path / "headers", Network.SIGNET, [peer.place])
 
 
 def test_a_damaged_file_of_headers_is_named(tmp_path: Path) -> None:

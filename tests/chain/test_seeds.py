@@ -1,27 +1,66 @@
-"""Where nobody names a node: no seed alone chooses the two that watch each other."""
-
-from __future__ import annotations
+"""DNS seeds. The resolver is replaced, and nobody is dialled."""
 
 import socket
+from itertools import islice
 
 import pytest
 
-from chain.seeds import found
+from chain.dial import Dialer
+from chain.discovery import same_netgroup
+from chain.seeds import SEEDS, found
 from taproot import Network
 
 
-def test_the_first_nodes_come_from_different_seeds(monkeypatch: pytest.MonkeyPatch) -> None:
-    asked: list[str] = []
+@pytest.fixture
+def asked(monkeypatch):
+    """The first seed is down; each other one names forty nodes, and a machine of the local network."""
+    names = []
 
-    def resolver(name: str, port: int, **more: object) -> list[tuple[object, ...]]:
-        """One seed is not there; the others name forty nodes each. Nobody is dialled."""
-        asked.append(name)
-        if len(asked) == 1:
+    def resolver(name, port, **more):
+        names.append(name)
+        if len(names) == 1:
             raise socket.gaierror
-        return [(0, 0, 0, "", (f"192.0.2.{len(asked)}-{number}", port)) for number in range(40)]
+        hosts = ["192.168.1.1", *(f"{len(names)}.0.0.{number}" for number in range(1, 41))]
+        return [(0, 0, 0, "", (host, 0)) for host in hosts]
 
     monkeypatch.setattr("chain.seeds.socket.getaddrinfo", resolver)
-    places = found(Network.MAINNET)
-    assert len(places) == 8
-    assert len({host.partition("-")[0] for host, _ in places[:3]}) == 3
-    assert found(Network.REGTEST) == []
+    return names
+
+
+def test_the_first_nodes_come_from_different_seeds(asked):
+    places = list(found(Network.MAINNET))
+    assert len({host.partition(".")[0] for host, _ in places[:3]}) == 3
+    assert {port for _, port in places} == {8333}
+    assert sorted(asked) == sorted(f"x49.{seed}" for seed in SEEDS[Network.MAINNET])
+    assert list(found(Network.REGTEST)) == []
+
+
+def test_a_seed_is_asked_only_when_it_is_needed(asked):
+    list(islice(found(Network.MAINNET), 2))
+    assert len(asked) == 3
+
+
+def test_a_seed_cannot_point_into_the_local_network(asked, monkeypatch):
+    monkeypatch.setattr("chain.seeds._PER_SEED", 50)
+    hosts = {host for host, _ in found(Network.SIGNET)}
+    assert len(hosts) == 40
+    assert "192.168.1.1" not in hosts
+
+
+def test_with_a_proxy_no_seed_reaches_the_resolver(asked):
+    places = set(found(Network.SIGNET, Dialer("127.0.0.1:9")))
+    assert places == {(f"x49.{seed}", 38333) for seed in SEEDS[Network.SIGNET]}
+    assert asked == []
+
+
+@pytest.mark.parametrize(
+    ("host", "other", "same"),
+    [
+        ("5.6.7.8", "5.6.9.9", True),
+        ("5.6.7.8", "5.7.7.8", False),
+        ("2a01:4f8::1", "2a01:4f8:1::2", True),
+        ("a", "a", False),
+    ],
+)
+def test_neighbours_are_not_two_independent_peers(host, other, same):
+    assert same_netgroup(host, other) is same

@@ -193,7 +193,7 @@ def test_one_that_hides_a_payment_is_noticed(
     caught_up(source, core)
     assert isinstance(source, Agreeing)
     liar = source._sources[1]
-    liar._learn = lambda scripts: liar._known.update(dict.fromkeys(scripts, ()))
+    liar._histories.of = lambda scripts: set()
     try:
         with pytest.raises(Disagreement, match="who was paid"):
             heights(book, source)

@@ -74,7 +74,7 @@ def test_with_a_chain_for_trying_it_pays_an_address(purse: Purse) -> None:
     assert devices.run("home", "balance").stdout == "5_000_000_000sat\n"
     at = devices.people["home"].gives("pay", FRIEND, "0.001btc")
     at.answer("Passphrase: ", "the passphrase of home")
-    at.see("sent: |confirmed")
+    at.see("broadcast: |confirmed")
     chain.see(r"block 10\d: ")
     assert at.end() == 0, at.screen
     chain.type("", end="\x03")

@@ -49,7 +49,7 @@ def pays(safe):
     assert at.end() == 0, at.screen
     at = devices.begin("home", "offline", "import", safe.back)
     at.answer("Passphrase: ", "the passphrase of home")
-    txid = at.see(r"sent: (\w{64})")[1]
+    txid = at.see(r"broadcast: (\w{64})")[1]
     assert at.end() == 0, at.screen
     chain.see(txid)
     assert safe.hand_in("phone")["txid"] == txid

@@ -10,7 +10,7 @@ from worlds.btcd import MINER
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
-from chain.source import ChainFault, Tip
+from chain.source import ChainFault, NoEvidence, Tip
 from cluster.cli.commands import run
 from cluster.cli.values import coin_of
 from cluster.errors import PeerError
@@ -38,6 +38,45 @@ def paid(pocket: Pocket) -> list[int]:
     return [
         sats for _, seen in pocket.node.made for one in seen for script, sats in one.pays if script == PAID
     ]
+
+
+def without_evidence(pocket: Pocket, *words: str, passes_on: bool = False) -> None:
+    """Run a command while the node is silent about what it is given."""
+    send = pocket.node.send
+
+    def silent(raw: bytes) -> None:
+        if passes_on:
+            send(raw)
+        raise NoEvidence("paper did not have it in time")
+
+    pocket.node.send = silent
+    pocket(*words, fails=0 if words[0] == "history" else 9)
+    pocket.node.send = send
+    assert "broadcast" not in pocket.said
+    assert "can still be mined" in pocket.said
+
+
+@pytest.mark.parametrize("passes_on", [False, True])
+def test_a_payment_without_evidence_stays_signed_and_is_paid_once(pocket: Pocket, passes_on: bool) -> None:
+    without_evidence(pocket, *PAY, passes_on=passes_on)
+    without_evidence(pocket, "history")
+    pocket(*PAY)
+    assert "broadcast: " in pocket.said
+    assert (paid(pocket), pocket.asked) == ([30_000], 1)
+
+
+def test_a_payment_that_the_node_has_lost_is_not_said_to_wait_for_a_block(pocket: Pocket) -> None:
+    pocket(*PAY)
+    pocket.node.pool.clear()
+    without_evidence(pocket, *PAY)
+    pocket(*PAY)
+    assert paid(pocket) == [30_000]
+
+
+def test_a_fee_filter_far_above_the_blocks_is_not_paid_unasked(pocket: Pocket) -> None:
+    pocket.node.paid, pocket.node.least_rate_kvb = 10.0, lambda: 400_000
+    assert "--fee 400sat/vB" in str(pocket("pay", MINER, "30_000sat", fails=9))
+    assert pocket.asked == 0
 
 
 def test_a_node_that_refuses_and_passes_on(pocket: Pocket) -> None:

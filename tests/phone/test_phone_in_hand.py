@@ -112,7 +112,7 @@ class Life:
 
     def mined(self, at):
         self.phone.sees("It is signed")
-        self.chain.see(r"block \d+: " + at.see(r"sent: (\w+)\n")[1])
+        self.chain.see(r"block \d+: " + at.see(r"broadcast: (\w+)\n")[1])
         self.phone.press("Done")
 
     def pays(self, amount):

@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import time
 import urllib.request
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -48,7 +49,15 @@ def trusting(certificate: Path) -> ssl.SSLContext:
 class Btcd:
     """One node, until the block ends. lnd needs `tls`: it does not speak plain RPC."""
 
-    def __init__(self, root: Path, address: str = MINER, *, tls: bool = False) -> None:
+    def __init__(
+        self,
+        root: Path,
+        address: str = MINER,
+        *,
+        tls: bool = False,
+        network: str = "regtest",
+        more: Sequence[str] = (),
+    ) -> None:
         root.mkdir(parents=True, exist_ok=True)
         (root / "btcd.conf").write_text("")
         self.rpc_port, self.port = free_port(), free_port()
@@ -65,7 +74,11 @@ class Btcd:
             "miningaddr": address,
             "trickleinterval": "100ms",
         }
-        flags = ["--regtest", "--nodnsseed", "--rejectnonstd", "--txindex"]
+        flags = ["--nodnsseed", "--rejectnonstd", "--txindex", *more]
+        flags += [] if network == "mainnet" else [f"--{network}"]
+        if network != "regtest":  # it must dial nobody: its only peer is a closed port here
+            options["connect"] = f"127.0.0.1:{free_port()}"
+            del options["miningaddr"]
         flags += [f"--rpccert={self.certificate}", f"--rpckey={root / 'rpc.key'}"] if tls else ["--notls"]
         typed = [str(program()), *flags, *(f"--{name}={value}" for name, value in options.items())]
         quiet = subprocess.DEVNULL

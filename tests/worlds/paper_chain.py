@@ -58,5 +58,11 @@ class PaperChain:
     def rate(self) -> float:
         return 0.0
 
+    def least_rate_kvb(self) -> int:
+        return 0
+
+    def indexed(self):
+        return ()
+
     def close(self) -> None:
         pass

@@ -28,6 +28,7 @@ from btclib.p2p import (
     NotFound,
     Payload,
     ServiceFlags,
+    TxPayload,
     Verack,
     Version,
     magic_from_network,
@@ -67,10 +68,19 @@ def a_chain(scripts: Sequence[bytes], fees: Sequence[int] = ()) -> list[Block]:
     return made
 
 
+def with_block(blocks: Sequence[Block], *transactions: Tx) -> list[Block]:
+    """These blocks, and one more with these transactions."""
+    above = blocks[-1].header
+    minted = build_coinbase(len(blocks), b"\x51\x20" + b"\x0b" * 32, halving_interval=150)
+    block = build_block(above.hash, [minted, *transactions], above.time + timedelta(minutes=10), above.bits)
+    block.header = mine(block.header)
+    return [*blocks, block]
+
+
 class PaperPeer:
     """Serves these blocks until the `with` ends. `hidden`: heights whose filter says that nothing is there.
 
-    `answers` is asked first, by command: what it returns is said instead, None for silence.
+    `answers` is asked first, by command: what it returns is sent instead. A transaction that gets no reply is accepted.
     """
 
     def __init__(self, blocks: Sequence[Block], *, hidden: Sequence[int] = ()) -> None:
@@ -84,13 +94,23 @@ class PaperPeer:
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.place = ("127.0.0.1", int(self._listening.getsockname()[1]))
         self._lines: list[socket.socket] = []
+        self.asked: list[str] = []
+        self.accepted: dict[bytes, Tx] = {}
 
     def __enter__(self) -> Self:
         threading.Thread(target=self._accept, daemon=True).start()
         return self
 
     def __exit__(self, *what: object) -> None:
-        for one in (self._listening, *self._lines):
+        self._close(self._listening, *self._lines)
+
+    def disconnect(self) -> None:
+        """Close the open connections, and go on listening."""
+        self._close(*self._lines)
+
+    @staticmethod
+    def _close(*sockets: socket.socket) -> None:
+        for one in sockets:
             with suppress(OSError):
                 one.shutdown(socket.SHUT_RDWR)
             one.close()
@@ -116,10 +136,11 @@ class PaperPeer:
 
     def _answer(self, command: str, payload: bytes) -> Sequence[Payload]:
         own = self.answers.get(command)
-        if own is not None:
-            return own(payload)
-        honest = getattr(self, f"_{command}", None)
-        return () if honest is None else honest(payload)
+        replies = (own or getattr(self, f"_{command}", lambda payload: ()))(payload)
+        self.asked.append(command)
+        if command == "tx" and not replies:
+            self.accepted[Tx.parse(payload).id] = Tx.parse(payload)
+        return replies
 
     def _at(self, block_hash: bytes) -> int:
         return next(height for height, one in enumerate(self.blocks) if one.header.hash == block_hash)
@@ -130,8 +151,8 @@ class PaperPeer:
 
     def _getheaders(self, payload: bytes) -> Sequence[Payload]:
         known = set(GetHeaders.parse(payload).locator)
-        above = max(height for height, one in enumerate(self.blocks) if one.header.hash in known)
-        return (Headers([one.header for one in self.blocks[above + 1 :]]),)
+        above = max((height for height, one in enumerate(self.blocks) if one.header.hash in known), default=0)
+        return (Headers([one.header for one in self.blocks[above + 1 :][:2_000]]),)
 
     def _getcfheaders(self, payload: bytes) -> Sequence[Payload]:
         asked = GetCFHeaders.parse(payload)
@@ -149,4 +170,5 @@ class PaperPeer:
         wanted = GetData.parse(payload).items
         blocks = [one for one in wanted if one.type_code == InventoryType.MSG_WITNESS_BLOCK]
         found = [BlockPayload(self.blocks[self._at(one.hash)], True, check_validity=False) for one in blocks]
+        found += [TxPayload(self.accepted[one.hash], True) for one in wanted if one.hash in self.accepted]
         return found or (NotFound(wanted),)

@@ -59,9 +59,9 @@ def refunded(
             found.online().send(signed.tx)
         except ChainFault as fault:
             raise ChainError(
-                f"the refund is signed, and not sent: {fault}; the same command tries again"
+                f"the refund is signed, but is not known to be on the network: {fault}; the same command tries again"
             ) from None
-        client.call.output.talk(f"sent: {signed.txid_hex}")
+        client.call.output.talk(f"broadcast: {signed.txid_hex}")
     return signed
 
 

@@ -110,7 +110,10 @@ def history(call: Call, *, wallet: str) -> None:
             }
             for one in moved
         ]
-        lines = [_line(one) + _named(names.get(one.txid[::-1].hex(), "")) for one in moved]
+        unsent = found.payments.unsent()
+        lines = [
+            _line(one, one.txid in unsent) + _named(names.get(one.txid[::-1].hex(), "")) for one in moved
+        ]
         call.output.give(
             {"history": shown, "unfinished": unfinished, **age}, "\n".join(lines) or "nothing yet"
         )
@@ -120,7 +123,8 @@ def _named(label: str) -> str:
     return f"  “{one_line(label)}”" if label else ""
 
 
-def _line(one: Moved) -> str:
+def _line(one: Moved, is_unsent: bool) -> str:
     when = f"{datetime.fromtimestamp(one.at_s).astimezone():%Y-%m-%d %H:%M}"
-    waits = "" if one.height else "  (waits for a block)"
+    status = "signed; not known to be on the network" if is_unsent else "waits for a block"
+    waits = "" if one.height else f"  ({status})"
     return f"{when}  {one.change_sats:+_}sat  {one.txid[::-1].hex()}{waits}"

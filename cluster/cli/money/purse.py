@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 
-from chain.source import ChainFault, Source, Tip
+from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.cli.book import book_of, wallet_of
 from cluster.cli.call import Call
+from cluster.cli.money.sync_progress import SyncProgress
 from cluster.cli.swap_proofs import proven
 from cluster.cli.wallets import shown_wallet
 from cluster.devices.wallet_book import Proposed
@@ -27,8 +28,6 @@ from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
 __all__ = ["Known", "Purse", "known_wallet", "purse"]
-
-_TOLD_EVERY_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +67,7 @@ class Purse:
     labels: Labels
     swaps: Swaps
     dial: Callable[[], Source]
+    reporter: Reporter
     source: Source | None = None
     trouble: str = ""
     tip: Tip | None = None
@@ -77,7 +77,8 @@ class Purse:
         try:
             if self.source is None:
                 self.source = self.dial()
-            self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, self._progress())
+            progress = partial(self.reporter.progress, Step.BLOCKS)
+            self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
             self.trouble = ""
         except ChainFault as fault:
             self.hang_up()
@@ -95,6 +96,10 @@ class Purse:
             return self.online().rate()
         except ChainFault as fault:
             raise ChainError(f"no word from the chain: {fault}") from None
+
+    def least_rate_kvb(self) -> int:
+        """Return the rate below which the backend drops transactions; 0 if that is not known."""
+        return 0 if self.source is None else self.source.least_rate_kvb()
 
     def hang_up(self) -> None:
         """Let go of the line; harmless twice."""
@@ -127,22 +132,11 @@ class Purse:
         """The first change address that no transaction has used."""
         return max(self.known.used[1], self.book.next_place(1))
 
-    def _progress(self) -> Callable[[int, int], None]:
-        begun = told = time.monotonic()
-
-        def tell(done: int, of: int) -> None:
-            nonlocal told
-            if time.monotonic() - told >= _TOLD_EVERY_S or (done == of and told > begun):
-                told = time.monotonic()
-                self.call.output.talk(f"  the chain: {done:_} of {of:_} blocks looked at")
-
-        return tell
-
 
 @contextmanager
 def purse(call: Call, place: DataDir, known: Known, party: Party | None = None) -> Iterator[Purse]:
     """Open a wallet's book, and follow the chain; other commands may work with the party's records meanwhile."""
-    config = read_config(place)
+    config, reporter = read_config(place), SyncProgress(call.output.talk)
     book = Book(place.coins_file(known.wallet.wallet_id), known.wallet.public)
     found = Purse(
         call,
@@ -151,7 +145,8 @@ def purse(call: Call, place: DataDir, known: Known, party: Party | None = None) 
         Payments(book),
         Labels(book),
         Swaps(book),
-        lambda: reach(place.headers_file, config.network, config.chain),
+        lambda: reach(place.headers_file, config.network, config.chain, config.socks, reporter),
+        reporter,
     )
     try:
         if party is not None:

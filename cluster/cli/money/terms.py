@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.cli.money.purse import Purse
-from cluster.errors import UsageError
+from cluster.errors import ChainError, UsageError
 from policy.profile.spend_words import HIGH_RATE
 from policy.profile.units import RATE, NotAQuantity
 from policy.profile.wording import rate as rate_words
@@ -48,17 +48,33 @@ def terms_of(found: Purse, rate_kvb: int, leaf: str = "", *, offline: bool = Fal
 
 
 def rate_of(found: Purse, fee: str, within: int) -> int:
-    """The rate that was said (sat/kvB), or by what the newest blocks took."""
+    """Return the fee rate (sat/kvB) that was given, or one from the newest blocks; never one that peers would drop."""
+    least = found.least_rate_kvb()
     if fee:
         try:
-            return RATE.parse(fee)
+            rate = RATE.parse(fee)
         except NotAQuantity as wrong:
             raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
+        if rate < least:
+            raise _too_low(found, least)
+        return rate
     percent = next((percent for blocks, percent in _HURRY if within <= blocks), 75)
-    rate = max(_LEAST_RATE, int(found.rate() * 10 * percent))
+    usual_kvb = round(found.rate() * 1000)
+    rate = max(_LEAST_RATE, usual_kvb * percent // 100)
+    if least > max(rate, usual_kvb):  # far above what blocks pay: only a person may decide to believe that
+        raise _too_low(found, least)
+    reason = "the least that the backend relays" if least > rate else "by the newest blocks"
+    rate = max(rate, least)
     if rate > HIGH_RATE:
         raise UsageError(
             f"the newest blocks took {rate_words(rate)}: if you want to pay that, say so with --fee"
         )
-    found.call.output.talk(f"  fee rate {rate_words(rate)}, by the newest blocks (--fee says another)")
+    found.call.output.talk(f"  fee rate {rate_words(rate)}, {reason} (--fee says another)")
     return rate
+
+
+def _too_low(found: Purse, least_kvb: int) -> ChainError:
+    return ChainError(
+        f"{found.online().where} would drop a transaction below {rate_words(least_kvb)}, so nothing was signed; "
+        f"give --fee {rate_words(least_kvb)} or more, or choose another backend with `assent chain use`"
+    )

@@ -52,7 +52,10 @@ def watch(
     every_s, place = duration_s(every, "--every"), call.place("client")
     with purse(call, place, known_wallet(place, wallet)) as found, ExitStack() as stack:
         events, trouble = Events(found.book, confirmations), ""
-        coming = stack.enter_context(closing(Coming(found.book, read_config(place).chain))) if relay else None
+        config = read_config(place)
+        coming = (
+            stack.enter_context(closing(Coming(found.book, config.chain, config.socks))) if relay else None
+        )
         while True:
             if coming is not None:
                 _print(found, [(after, facts) for facts in coming.events()], after)

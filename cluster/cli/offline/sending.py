@@ -29,7 +29,7 @@ def finish(call: Call, about: Header, transaction: bytes) -> None:
         facts = {"state": "final", "request_id": about.request_id.hex(), "txid": txid[::-1].hex()}
         call.output.give({**facts, "transaction": transaction.hex()}, transaction.hex())
         return
-    call.output.talk("it is signed, and is sent now")
+    call.output.talk("it is signed; sending it")
     with (
         as_client(call, pays=True) as client,
         purse(call, client.party.place, paid[0], client.party) as found,

@@ -1,0 +1,138 @@
+"""Broadcasts a transaction over P2P, and waits for evidence that a peer accepted it.
+
+Bitcoin Core rejects in silence. It ignores `getdata` for transactions on a connection with `relay=0`, and serves a new
+transaction only after its next round of announcements, five seconds later on average. So the transaction goes out on a
+connection of its own with relay on, and is requested back until a peer serves or announces it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+
+from btclib.p2p import GetData, Inv, Inventory, InventoryType, Message, Reject, TxPayload
+from btclib.tx import Tx
+
+from chain.line import Address, Line, believed
+from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
+
+EVIDENCE_WAIT_S = 30.0
+
+_PEERS = 2
+_ASK_EVERY_S = 1.0
+_POLL_S = 0.05
+_REPORT_AFTER_S = 2.0
+
+
+@dataclass(slots=True)
+class _Offer:
+    """The transaction, given to one peer. `outcome` is set once that peer can give no evidence any more."""
+
+    line: Line
+    tx: Tx
+    reject_reason: str | None = None
+    outcome: ChainFault | None = None
+    _ask_at: float = 0.0
+    _sent_again: bool = False
+
+    def _start(self) -> None:
+        self.line.say(TxPayload(self.tx, True))
+        # For a node that takes only transactions that it asked for.
+        self.line.say(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
+
+    def has_evidence(self) -> bool:
+        """Do one short step; return True if the peer served or announced the transaction."""
+        try:
+            if not self._ask_at:
+                self._start()
+            if time.monotonic() >= self._ask_at:
+                self._ask_at = time.monotonic() + _ASK_EVERY_S
+                self.line.say(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
+            message = self.line.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)
+            with believed(self.line.where):
+                return message is not None and self._handle(message)
+        except ChainFault as fault:
+            self.outcome = fault
+            return False
+
+    def _handle(self, message: Message) -> bool:
+        if message.command == "tx":
+            return bool(Tx.parse(message.payload).id == self.tx.id)
+        if message.command == "inv":
+            return self._is_among(Inv.parse(message.payload).items)
+        if message.command == "getdata" and not self._sent_again:
+            if self._is_among(GetData.parse(message.payload).items):
+                self._sent_again = True
+                self.line.say(TxPayload(self.tx, True))
+        elif message.command == "reject" and self.reject_reason is None:
+            self.reject_reason = Reject.parse(message.payload).reason[:160]
+        elif message.command == "notfound" and self.reject_reason is not None:
+            # Only now: btcd also rejects a transaction that it has already, and then serves it.
+            raise NotTaken(f"the network refuses the transaction: {self.reject_reason}")
+        return False
+
+    def _is_among(self, items: Iterable[Inventory]) -> bool:
+        kinds = (InventoryType.MSG_TX, InventoryType.MSG_WITNESS_TX)
+        return any(item.type_code in kinds and item.hash == self.tx.id for item in items)
+
+    def explain(self) -> str:
+        """Say what is known about why this peer gave no evidence."""
+        line = self.line
+        if isinstance(self.outcome, NotTaken):
+            return f"{line.where} rejects it ({self.reject_reason})"
+        if self.outcome is not None or line.takes_no_transactions:
+            return line.takes_no_transactions or str(self.outcome)
+        least = f" (its feefilter is {line.fee_filter_kvb / 1000:g}sat/vB)" if line.fee_filter_kvb else ""
+        return f"{line.where} did not have it in time{least}"
+
+
+def broadcast(
+    raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], Line], reporter: Reporter
+) -> None:
+    """Give a transaction to two peers, and return once one of them serves or announces it.
+
+    Raises:
+        NotTaken: every peer rejected it, with a reason.
+        NoEvidence: a peer got it, and none showed that it was accepted.
+        ChainFault: no peer got it.
+    """
+    tx, offers, skipped = Tx.parse(raw), list[_Offer](), list[str]()
+    with ExitStack() as stack:
+        for address in addresses:
+            try:
+                line = stack.enter_context(closing(connect(address)))
+            except ChainFault as fault:
+                skipped.append(str(fault))
+                continue
+            if line.takes_no_transactions:  # Bitcoin Core disconnects a peer that sends one all the same
+                skipped.append(line.takes_no_transactions)
+                continue
+            offers.append(_Offer(line, tx))
+            if len(offers) == _PEERS:
+                break
+        if not offers:
+            raise ChainFault("; ".join(skipped[:3]))
+        if _await_evidence(offers, reporter):
+            return
+    rejections = [offer.outcome for offer in offers if isinstance(offer.outcome, NotTaken)]
+    if len(rejections) == len(offers):
+        raise rejections[0]
+    raise NoEvidence("; ".join([*(offer.explain() for offer in offers), *skipped[:1]]))
+
+
+def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> bool:
+    began, reported = time.monotonic(), False
+    while (waiting := [offer for offer in offers if offer.outcome is None]) and (
+        waited_s := time.monotonic() - began
+    ) < EVIDENCE_WAIT_S:
+        # A list, so that every peer gets the transaction even if the first one answers at once.
+        if any([offer.has_evidence() for offer in waiting]):  # noqa: C419
+            return True
+        if waited_s > _REPORT_AFTER_S and not reported:
+            reported = True
+            reporter.warn(
+                f"waiting up to {EVIDENCE_WAIT_S:g} s for a peer to show that it has the transaction"
+            )
+    return False

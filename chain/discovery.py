@@ -1,0 +1,69 @@
+"""Chooses public peers when the owner names none: addresses that worked before, and new ones from the DNS seeds."""
+
+from __future__ import annotations
+
+import ipaddress
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+from chain.dial import Dialer
+from chain.line import Address
+from chain.seeds import found
+from taproot import Network
+
+_TABLE = "CREATE TABLE IF NOT EXISTS peer (host TEXT, port INTEGER, UNIQUE (host, port)) STRICT"
+_MOST_REMEMBERED = 16
+
+
+class PublicPeers:
+    """The addresses to try. The file is only a cache: errors in it are ignored, and the seeds are used."""
+
+    def __init__(self, file: Path, network: Network, dialer: Dialer) -> None:
+        self._file, self._network, self._dialer = file, network, dialer
+
+    def __iter__(self) -> Iterator[Address]:
+        """Yield remembered and new addresses in turn, so that two peers that lie together are not kept for ever."""
+        new = found(self._network, self._dialer)
+        for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
+            yield host, port
+            if (address := next(new, None)) is not None:
+                yield address
+        yield from new
+
+    def remember(self, address: Address) -> None:
+        """Store the address of a peer that agreed with another about the chain."""
+        if _ip(address[0]) is not None:  # a seed's name leads to another node each time
+            self._run("REPLACE INTO peer VALUES (?, ?)", *address)
+            newest = "SELECT rowid FROM peer ORDER BY rowid DESC LIMIT ?"
+            self._run(f"DELETE FROM peer WHERE rowid NOT IN ({newest})", _MOST_REMEMBERED)  # noqa: S608
+
+    def forget(self, address: Address) -> None:
+        """Remove the address of a peer that lagged, sent invalid data or disagreed with another."""
+        self._run("DELETE FROM peer WHERE host = ? AND port = ?", *address)
+
+    def _run(self, query: str, *values: object) -> list[Any]:
+        try:
+            with closing(sqlite3.connect(self._file, isolation_level=None)) as db:
+                db.execute(_TABLE)
+                return db.execute(query, values).fetchall()
+        except sqlite3.Error:
+            return []
+
+
+def same_netgroup(host: str, other: str) -> bool:
+    """Return True if two public addresses share a /16 (IPv6: /32), and so may well have one operator."""
+    first, second = _ip(host), _ip(other)
+    if first is None or second is None or not first.is_global or first.version != second.version:
+        return False
+    size = 2 if first.version == 4 else 4
+    return first.packed[:size] == second.packed[:size]
+
+
+def _ip(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        return ipaddress.ip_address(host)
+    except ValueError:
+        return None

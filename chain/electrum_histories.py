@@ -1,0 +1,114 @@
+"""The histories of scripts at an Electrum server: each is subscribed to once, and fetched again when it changes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from hashlib import sha256
+from typing import Any
+
+from chain.electrum_session import ErrorReply, Session
+from chain.line import believed
+from chain.source import ChainFault, Reporter, Step
+
+SUBSCRIBE = "blockchain.scripthash.subscribe"
+_GET_HISTORY = "blockchain.scripthash.get_history"
+_AT_ONCE = 250
+
+Entry = tuple[int, bytes]
+"""A height (0 or less in the mempool) and a txid in internal order."""
+
+
+def _script_hash(script: bytes) -> str:
+    return sha256(script).digest()[::-1].hex()
+
+
+class Histories:
+    """What one connection has learnt. A script that the server will not subscribe to is asked for after each block."""
+
+    def __init__(self, session: Session, reporter: Reporter) -> None:
+        self._session, self._reporter = session, reporter
+        self._known: dict[str, Sequence[Entry]] = {}
+        self._stale: set[str] = set()
+        self._polled: set[str] = set()
+        self._can_subscribe = True
+
+    def changed(self, script_hash: str) -> None:
+        """Note a notification of the server."""
+        if script_hash in self._known:
+            self._stale.add(script_hash)
+
+    def new_block(self, *, reorganised: bool) -> None:
+        """Note a new tip. Notifications come later, so what has most likely changed is fetched without one."""
+        self._stale.update(self._polled)
+        for key, history in self._known.items():
+            if any(reorganised or height <= 0 for height, _ in history):
+                self._stale.add(key)
+
+    def of(self, scripts: Sequence[bytes]) -> set[Entry]:
+        """Return the entries of these scripts."""
+        keys = [_script_hash(script) for script in scripts]
+        new = [key for key in keys if key not in self._known]
+        if len(keys) == 1:
+            # As for a swap, whose blocks are read only once: it cannot depend on a notification that may be late.
+            self._polled.update(new)
+            self._stale.update(new)
+        else:
+            self._subscribe([*new, *(self._polled.intersection(keys) if self._can_subscribe else ())])
+        self._refresh(self._stale.intersection(keys))
+        return {entry for key in keys for entry in self._known[key]}
+
+    def subscribed(self) -> set[Entry]:
+        """Return the entries of all scripts with a subscription."""
+        self._refresh(self._stale - self._polled)
+        return {entry for key, history in self._known.items() if key not in self._polled for entry in history}
+
+    def _subscribe(self, keys: Sequence[str]) -> None:
+        done = 0
+        # One alone first: it shows whether this server takes subscriptions.
+        for batch in (keys[:1], *_batches(keys[1:])) if keys else ():
+            self._known.update(
+                dict.fromkeys(batch, ())
+            )  # before the request: a notification may overtake its reply
+            with self._closing_on_fault():
+                calls = [(SUBSCRIBE, [key]) for key in batch]
+                statuses = self._session.ask(calls) if self._can_subscribe else [ErrorReply("")] * len(batch)
+                for key, status in zip(batch, statuses, strict=True):
+                    self._note_status(key, status)
+            done += len(batch)
+            self._reporter.progress(Step.ADDRESSES, done, len(keys))
+
+    def _note_status(self, key: str, status: Any) -> None:
+        self._polled.discard(key)
+        if isinstance(status, ErrorReply):
+            if status.is_overload:
+                raise ChainFault(f"{self._session.where}: {status}")
+            self._can_subscribe = False
+            self._polled.add(key)
+        if status is not None:  # None is the status of a script without history
+            self._stale.add(key)
+
+    def _refresh(self, keys: Iterable[str]) -> None:
+        for batch in _batches(sorted(keys)):
+            self._stale.difference_update(
+                batch
+            )  # first: a notification during the request makes it stale again
+            with self._closing_on_fault(), believed(self._session.where):
+                histories = self._session.results([(_GET_HISTORY, [key]) for key in batch])
+                for key, history in zip(batch, histories, strict=True):
+                    self._known[key] = [
+                        (int(tx["height"]), bytes.fromhex(tx["tx_hash"])[::-1]) for tx in history
+                    ]
+
+    @contextmanager
+    def _closing_on_fault(self) -> Iterator[None]:
+        """Histories that were updated in part must not be used again."""
+        try:
+            yield
+        except ChainFault:
+            self._session.close()
+            raise
+
+
+def _batches(keys: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (keys[at : at + _AT_ONCE] for at in range(0, len(keys), _AT_ONCE))

@@ -1,0 +1,44 @@
+"""Keeps fetched block filters in memory, so that a second search of the same blocks downloads nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+_MOST_BYTES = 64 * 1024 * 1024
+"""About 2,800 filters of mainnet; a wallet searches at most 1,000 blocks again when a coin moves its gap."""
+
+
+class FilterCache:
+    """The newest fetched filters, by a key that changes with the block."""
+
+    def __init__(self) -> None:
+        self._filters: dict[bytes, bytes] = {}
+        self._size, self._tip = 0, b""
+
+    def get(
+        self, heights: range, key_at: Callable[[int], bytes], fetch: Callable[[range], list[bytes]]
+    ) -> list[bytes]:
+        """Return the filters of these heights, and fetch those that are not here."""
+        keys = [key_at(height) for height in heights]
+        filters = [self._filters.get(key) for key in keys]
+        at = 0
+        while at < len(keys):
+            end = next((later for later in range(at, len(keys)) if filters[later] is not None), len(keys))
+            if end > at:
+                fetched = fetch(heights[at:end])
+                filters[at:end] = fetched
+                for key, data in zip(keys[at:end], fetched, strict=True):
+                    self._store(key, data)
+            at = end + 1
+        return [data for data in filters if data is not None]
+
+    def expire(self, tip_hash: bytes) -> None:
+        """Free the memory once a new block has come: the scan that needed these filters is over."""
+        if tip_hash != self._tip:
+            self._filters, self._size, self._tip = {}, 0, tip_hash
+
+    def _store(self, key: bytes, data: bytes) -> None:
+        self._filters[key] = data
+        self._size += len(data)
+        while self._size > _MOST_BYTES:
+            self._size -= len(self._filters.pop(next(iter(self._filters))))

@@ -1,0 +1,153 @@
+"""Keeps connections to enough Bitcoin nodes, and replaces a peer that fails."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
+from typing import TypeVar
+
+from chain.dial import Dialer
+from chain.discovery import PublicPeers, same_netgroup
+from chain.line import Address, ConnectionLost, Line
+from chain.source import ChainFault, Reporter
+from taproot import Network
+
+_Answer = TypeVar("_Answer")
+
+_NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerblockfilters=1)"
+
+
+class Peers:
+    """The open connections, and the addresses that can take their place.
+
+    Work is done in rounds. In one round each address is tried once, and once more after a lost connection; so every
+    loop that drops a peer and tries again comes to an end.
+    """
+
+    def __init__(
+        self, network: Network, places: Sequence[Address] | PublicPeers, dialer: Dialer, reporter: Reporter
+    ) -> None:
+        self.lines: list[Line] = []
+        self._network, self._places, self._dialer, self._reporter = network, places, dialer, reporter
+        self._public = places if isinstance(places, PublicPeers) else None
+        self._needed = 2 if isinstance(places, PublicPeers) else max(1, min(2, len(set(places))))
+        self._remembered: set[Address] = set()
+        self.new_round()
+
+    def new_round(self) -> None:
+        """Give every address another chance."""
+        self._untried = iter(self._places)
+        self._tried = {line.address for line in self.lines}
+        self._reconnected: set[Address] = set()
+        self._faults: dict[Address, str] = {}
+        self._unreported = ""
+
+    def required(self) -> list[Line]:
+        """Return the connections, two at least unless one node is named alone; ChainFault if too few answer."""
+        while len(self.lines) < self._needed:
+            if self.add() is None:
+                raise self._exhausted()
+        return list(self.lines)
+
+    def add(self) -> Line | None:
+        """Connect to one more peer; None if no address is left."""
+        while (address := next(self._untried, None)) is not None:
+            if address in self._tried or self._is_near_another(address):
+                continue
+            self._tried.add(address)
+            if self._unreported:
+                self._reporter.warn(f"{self._unreported}; trying another peer")
+            try:
+                line = self._connect(address)
+            except ChainFault as fault:
+                self._faults[address] = self._unreported = str(fault)
+                continue
+            self._unreported = ""
+            self.lines.append(line)
+            return line
+        return None
+
+    def _is_near_another(self, address: Address) -> bool:
+        return self._public is not None and any(
+            same_netgroup(address[0], line.address[0]) for line in self.lines
+        )
+
+    def _connect(self, address: Address) -> Line:
+        line = Line(*address, self._network, dialer=self._dialer)
+        problem = "" if line.has_filters else f"{line.where}: {_NO_FILTERS}"
+        if (
+            self._public is not None
+        ):  # a named node is used for what it can do; of public ones there are enough
+            problem = problem or (f"{line.where} is pruned" if line.is_pruned else line.takes_no_transactions)
+        if problem:
+            line.close()
+            self._forget(address)
+            raise ChainFault(problem)
+        return line
+
+    def drop(self, line: Line, fault: ChainFault) -> None:
+        """Close a connection that failed. If it was only lost, its address is tried again after the others."""
+        line.close()
+        self.lines.remove(line)
+        text = self._faults[line.address] = (
+            str(fault) if line.where in str(fault) else f"{line.where}: {fault}"
+        )
+        if isinstance(fault, ConnectionLost) and line.address not in self._reconnected:
+            self._reconnected.add(line.address)
+            self._tried.discard(line.address)
+            self._untried = chain(self._untried, [line.address])
+        else:
+            self._reporter.warn(f"{text}; leaving this peer")
+            self._forget(line.address)
+
+    def first_answer(self, ask: Callable[[Line], _Answer], lacks: Callable[[Line], str]) -> _Answer:
+        """Ask one peer after another for data that proves itself. `lacks` says why a peer cannot have it."""
+        while (line := self._able(lacks)) is not None:
+            try:
+                return ask(line)
+            except ChainFault as fault:
+                self.drop(line, fault)
+        raise self._exhausted(*map(lacks, self.lines))
+
+    def _able(self, lacks: Callable[[Line], str]) -> Line | None:
+        return next((line for line in chain(list(self.lines), iter(self.add, None)) if not lacks(line)), None)
+
+    def addresses(self) -> Iterator[Address]:
+        """Yield the connected peers' addresses, and then the others, each once."""
+        seen = set[Address]()
+        for address in chain([line.address for line in self.lines], self._places):
+            if address not in seen:
+                seen.add(address)
+                yield address
+
+    def agreed(self) -> None:
+        """Remember the connected peers as good ones."""
+        for line in self.lines:
+            if self._public is not None and line.address not in self._remembered:
+                self._remembered.add(line.address)
+                self._public.remember(line.address)
+
+    def disagreed(self) -> None:
+        """Forget the connected peers: one of them lies, and nothing shows which."""
+        for line in self.lines:
+            self._forget(line.address)
+
+    def _forget(self, address: Address) -> None:
+        if self._public is not None:
+            self._remembered.discard(address)
+            self._public.forget(address)
+
+    def _exhausted(self, *reasons: str) -> ChainFault:
+        connected = {line.address for line in self.lines}
+        faults = [*reasons, *(text for address, text in self._faults.items() if address not in connected)]
+        if self._public is None:
+            return ChainFault("; ".join(faults[:3]) or "no Bitcoin node is named")
+        why = "; ".join(faults[-2:]) or "the DNS seeds gave too few addresses"
+        return ChainFault(
+            f"found too few public Bitcoin nodes ({why}); check the network, or run `assent chain use HOST:PORT`"
+        )
+
+    def close(self) -> None:
+        """Close all connections; harmless twice."""
+        for line in self.lines:
+            line.close()

@@ -1,0 +1,55 @@
+"""Shows how far a sync with the chain has come, and how long the rest will take."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from chain.source import Reporter, Step
+from cluster.errors import one_line
+from policy.profile.wording import remaining
+
+__all__ = ["SyncProgress"]
+
+_EVERY_S = 2.0
+
+
+@dataclass(slots=True)
+class _Run:
+    """One step, from its first report to its last."""
+
+    began_s: float
+    began_at: int
+    done: int
+    was_shown: bool = False
+
+
+class SyncProgress(Reporter):
+    """Prints a line every two seconds at most, so a short sync prints nothing."""
+
+    def __init__(self, talk: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
+        self._talk, self._clock = talk, clock
+        self._runs: dict[Step, _Run] = {}
+        self._shown_s = clock()
+
+    def progress(self, step: Step, done: int, total: int) -> None:
+        """Print how far the step is, with an estimate from its speed so far."""
+        now_s = self._clock()
+        if done >= total:
+            ended = self._runs.pop(step, None)
+            if ended is not None and ended.was_shown:
+                self._talk(f"  {step}: {done:_} of {total:_}, done")
+            return
+        run = self._runs.setdefault(step, _Run(now_s, done, done))
+        run.done = max(run.done, done)  # blocks are searched again for further addresses
+        if now_s - self._shown_s < _EVERY_S or run.done == run.began_at:
+            return
+        left_s = (total - run.done) * (now_s - run.began_s) / (run.done - run.began_at)
+        left = remaining(int(left_s * 1000)) if left_s >= 60 else f"about {max(1, round(left_s))} s"
+        self._shown_s, run.was_shown = now_s, True
+        self._talk(f"  {step}: {run.done:_} of {total:_}, {left} left")
+
+    def warn(self, text: str) -> None:
+        """Print one line."""
+        self._talk(f"  {one_line(text)}")

@@ -1,0 +1,46 @@
+"""Several backends as one."""
+
+from dataclasses import replace
+
+import pytest
+from worlds.paper_chain import PaperChain
+
+from chain.agreeing import Agreeing
+from chain.source import ChainFault, NoEvidence, NotTaken
+
+SCRIPT = b"\x51\x20" + b"\x07" * 32
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_the_witnesses_of_a_whole_block_win_over_a_servers(order):
+    node, server = PaperChain(), PaperChain()
+    tx = node.tx([], [(SCRIPT, 1_000)])
+    node.mine([node.tx([], [], minted=True), tx])
+    server.mine([replace(tx, raw=b"stripped")])
+    [(_, transactions)] = Agreeing([node, server][::order]).blocks([SCRIPT], 1, 1)
+    assert transactions[1] == tx
+
+
+class Failing:
+    def __init__(self, fault):
+        self.fault = fault
+
+    def send(self, raw):
+        if self.fault is not None:
+            raise self.fault("why")
+
+
+@pytest.mark.parametrize(
+    ("faults", "result"),
+    [
+        ((NotTaken, NotTaken), NotTaken),
+        ((NotTaken, NoEvidence), NoEvidence),
+        ((ChainFault, NoEvidence), NoEvidence),
+        ((ChainFault, ChainFault), ChainFault),
+    ],
+)
+def test_a_broadcast_needs_evidence_from_one_and_a_rejection_needs_all(faults, result):
+    with pytest.raises(ChainFault) as raised:
+        Agreeing([Failing(fault) for fault in faults]).send(b"")
+    assert type(raised.value) is result
+    Agreeing([Failing(faults[0]), Failing(None)]).send(b"")
