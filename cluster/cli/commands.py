@@ -66,7 +66,7 @@ _COMMANDS = {
     "consolidate": ("money.replace:consolidate", "Make one coin of many small ones (client)."),
     "invoice": ("lightning.invoice:invoice", "Show what a Lightning invoice says."),
     "swap": ("lightning.swap:swap", "The steps of paying a Lightning invoice, and the way back (client)."),
-    "chain": ("money.chain:chain", "Where the chain comes from, and whether it does."),
+    "chain": ("money.chain:chain", "Choose and test the chain backend."),
     "sign": ("sign:sign", "Ask the nodes to sign a PSBT, and wait (client)."),
     "psbt": ("psbt:psbt", "Show a PSBT, and exchange it with cosigners that are no nodes."),
     "status": ("status:status", "How this node, the coordinator or the cluster stands."),

@@ -5,14 +5,18 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 import click
 
+from chain.source import ChainFault, Reporter
 from cluster.cli.asking import ask, runs
 from cluster.cli.call import Call, common
-from cluster.errors import ConfigError
+from cluster.cli.money.sync_progress import SyncProgress
+from cluster.errors import ClusterError, ConfigError
+from cluster.holdings.reach import reach
 from cluster.letters.states import Stage
 from cluster.owner.answers import BackupFile, NodeStatus
 from cluster.process.config import Config, read_config
@@ -44,18 +48,38 @@ class Ailment:
 @click.command()
 @common
 def doctor(call: Call) -> None:
-    """Look for what could go wrong on this node's device, and say what mends it."""
+    """Check a node's or client's device, its chain backend included, and say how to fix each problem."""
     place = call.place()
     config = read_config(place)
-    if config.role != "node":
+    if config.role not in ("node", "client"):
         raise ConfigError(
-            f"{place.path}: this is a {config.role}'s data directory, and this command is for a node"
+            f"{place.path}: this is a {config.role}'s data directory, and this command is for a node or a client"
         )
-    found = [*_anchor(place, config), *_running(place, config)]
+    found = [*_anchor(place, config), *_running(place, config)] if config.role == "node" else []
+    for party in {one.path: one for one in (place, call.place("client"))}.values():
+        found += _backend(party, SyncProgress(call.output.talk))
     text = "\n".join(f"{one.text}\n  {one.do}" for one in found)
     call.output.give({"found": [asdict(one) for one in found]}, text or "all is well here")
     if found:
         raise click.exceptions.Exit(NEEDS_HANDS)
+
+
+def _backend(place: DataDir, reporter: Reporter) -> Iterator[Ailment]:
+    config = read_config(place)
+    if not config.chain and (config.role == "node" or config.network == "regtest"):
+        return  # it uses none
+    try:
+        with closing(
+            reach(place.headers_file, config.network, config.chain, config.socks, reporter)
+        ) as source:
+            source.follow()
+    except (ChainFault, ClusterError) as fault:
+        use = "assent chain use URL --node" if config.role == "node" else "assent chain use URL"
+        yield Ailment(
+            "chain-away",
+            f"the {config.role}'s chain backend does not work: {fault}",
+            f"start it, or choose another with `{use}`",
+        )
 
 
 def _anchor(place: DataDir, config: Config) -> Iterator[Ailment]:

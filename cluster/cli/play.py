@@ -9,9 +9,10 @@ import click
 from cluster.cli.addresses import client_address
 from cluster.cli.call import Call, common
 from cluster.errors import ConfigError
+from cluster.holdings.places import ElectrumPlace
 from cluster.process.config import read_config
+from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
 
 __all__ = ["regtest"]
 
@@ -36,8 +37,7 @@ def regtest(call: Call, *, wallet: str, port: int) -> None:
     if place.network != "regtest":
         raise ConfigError(f"{place.path}: this wallet is on {place.network}, where coins come from others")
     address, _ = client_address(place, wallet, new=False, index=None)
-    where = f"tcp://127.0.0.1:{port}"
-    _ask_there(place, where)
+    _ask_there(place, port)
 
     def ready(url: str) -> None:
         call.output.talk("in another terminal: assent balance, and assent pay ADDRESS 0.001btc")
@@ -50,12 +50,12 @@ def _folder(place: DataDir) -> Path:
     return place.path / "chain-for-trying"
 
 
-def _ask_there(place: DataDir, where: str) -> None:
+def _ask_there(place: DataDir, port: int) -> None:
     """Have the wallet ask this chain; ConfigError where its owner named another."""
-    line = f"chain: {{kind: electrum, url: '{where}'}}"
-    text = read_private(place.config_file).decode()
-    if line in text:
-        return
-    if read_config(place).chain:
-        raise ConfigError(f"{place.config_file}: `chain` names another chain; for this one write `{line}`")
-    write_private(place.config_file, f"{text.rstrip()}\n{line}\n".encode())
+    config, wanted = read_config(place), (ElectrumPlace("127.0.0.1", port, secure=False),)
+    if not config.chain:
+        store_chain(place, wanted, config.socks)
+    elif config.chain != wanted:
+        raise ConfigError(
+            f"{place.config_file}: `chain` names another chain; `assent chain use default` removes that setting"
+        )

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
 from cluster.roster.roster import NAME
-from cluster.settings.reading import load_settings
-from cluster.settings.strict_yaml import SettingsError
+from cluster.settings.reading import read_settings_text
+from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from cluster.process.door_config import DoorConfig
     from cluster.state_store.config import StorePlace
 
-__all__ = ["BESIDE", "ROLES", "Config", "read_config", "write_config"]
+__all__ = ["BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
 ROLES = ("node", "coordinator", "client", "person")
 
@@ -56,8 +56,8 @@ class Config:
     `chain` names who tells of the chain; (): Bitcoin nodes that the network's seeds name, and for a node nobody.
     `coordinators` says where one is reached that has moved since the roster was made, by its name: its key still proves
     who answers. `door` is where phones reach a coordinator; None: nowhere. `tell` is a command that a coordinator
-    starts when somebody is waited for. `socks` is the SOCKS5 proxy (`host:port`) by which onion services are dialled;
-    "": Tor's own, here.
+    starts when somebody is waited for. `socks` is the SOCKS5 proxy (`host:port`) for onion services, and for chain
+    backends outside the local network; "": Tor's own, for onion services only.
     """
 
     role: str
@@ -100,8 +100,17 @@ def write_config(config: Config) -> bytes:
     if config.coordinators:
         lines += ["# Where a coordinator is reached now, if not where the roster says.", "coordinators:"]
         lines += [f"  {name}: {endpoint}" for name, endpoint in config.coordinators.items()]
+    if config.chain:
+        from cluster.holdings.places import write_chain
+
+        lines += write_chain(config.chain)
+    if config.open_requests:
+        lines += [f"open_requests: {config.open_requests}"]
     if config.socks:
-        lines += ["# The SOCKS5 proxy by which onion services are dialled.", f'socks: "{config.socks}"']
+        lines += [
+            "# The SOCKS5 proxy for onion services, and for chain backends outside the local network.",
+            f'socks: "{config.socks}"',
+        ]
     if config.state_store is not None:
         lines += ["# Where this node's records follow to, sealed.", *write_place(config.state_store)]
     if config.door is not None:
@@ -124,15 +133,20 @@ def read_config(place: DataDir) -> Config:
     path = place.config_file
     if path.exists():
         check_private_file(path)  # it says whom we talk to, and may hold the token of a store
-    try:
-        config = _config(load_settings(path))
-    except ProfileError as wrong:
-        raise SettingsError(str(path), wrong.line, wrong.path, wrong.text) from None
+    config = parse_config(read_settings_text(path), str(path))
     if config.network != place.network:
         raise ConfigError(
             f"{path}: says network {config.network}, and stands in the directory {place.network}"
         )
     return config
+
+
+def parse_config(text: str, file: str) -> Config:
+    """Parse the text of a config.yaml; SettingsError names the line."""
+    try:
+        return _config(parse_settings(text, file))
+    except ProfileError as wrong:
+        raise SettingsError(file, wrong.line, wrong.path, wrong.text) from None
 
 
 def _config(tree: Node) -> Config:

@@ -21,7 +21,8 @@ chain: 192.168.1.5:8333
 coordinators:
   home-coordinator: tcp://192.168.1.30:7711
 
-# The SOCKS5 proxy by which a coordinator at an .onion name is dialled; without this line Tor's own on this machine.
+# The SOCKS5 proxy for .onion names, and for chain backends outside the local network. Without this line .onion names
+# go to Tor's own proxy on this machine, and everything else is reached directly.
 socks: 127.0.0.1:9050
 
 # How many requests of one client may be open here; the same line in the coordinator's config.yaml counts there.

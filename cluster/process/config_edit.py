@@ -1,0 +1,48 @@
+"""Changes the chain backend in config.yaml, and leaves the owner's other lines and comments as they are."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from cluster.holdings.places import ChainPlace, write_chain
+from cluster.process.config import parse_config, read_config, write_config
+from cluster.settings.reading import read_settings_text
+from cluster.settings.strict_yaml import SettingsError, parse_settings
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+from policy.profile.tree import Mapping
+
+__all__ = ["store_chain"]
+
+
+def store_chain(place: DataDir, chain: Sequence[ChainPlace], socks: str) -> None:
+    """Set `chain` and `socks`; an empty value removes the key."""
+    config, file = read_config(place), place.config_file
+    wanted, data = replace(config, chain=tuple(chain), socks=socks), None
+    with suppress(SettingsError):
+        text = _with_key(read_settings_text(file), "chain", write_chain(chain))
+        if socks != config.socks:
+            text = _with_key(text, "socks", [f'socks: "{socks}"'] if socks else [])
+        if parse_config(text, str(file)) == wanted:
+            data = text.encode()
+    if data is None:  # an unusual layout, such as the whole file in braces, is written anew
+        data = write_config(wanted)
+        parse_config(data.decode(), str(file))
+    write_private(file, data)
+
+
+def _with_key(text: str, key: str, new: Sequence[str]) -> str:
+    """Replace the lines of a top-level key, or append them. Comments before the next key stay."""
+    tree, lines = (
+        parse_settings(text, "config.yaml"),
+        text.replace("\r\n", "\n").removesuffix("\n").split("\n"),
+    )
+    assert isinstance(tree, Mapping)  # it was read as a config before
+    starts = {entry.key: entry.line - 1 for entry in tree.entries}
+    start = starts.get(key, len(lines))
+    end = min((line for line in starts.values() if line > start), default=len(lines))
+    while end > start and lines[end - 1].lstrip()[:1] in ("", "#"):
+        end -= 1
+    return "\n".join([*lines[:start], *new, *lines[end:], ""])
