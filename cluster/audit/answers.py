@@ -25,13 +25,17 @@ def every_record(run: Run) -> Result:
 
 
 def _letters(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> None:
+    by_session: dict[tuple[bytes, bytes], list[SignedKept]] = {}
+    for identity, records in kept.items():
+        for record in records:
+            by_session.setdefault((identity, record.session_id), []).append(record)
     for spoken in run.letters.of(Kind.PARTIAL_SIGNATURES):
         header, body = spoken.letter.header, spoken.letter.body
         assert isinstance(body, PartialSignatures)
         if run.roster.node(header.sender) is None or header.sender not in kept:
             continue
         result.checked += 1
-        mine = [one for one in kept[header.sender] if one.session_id == header.session_id]
+        mine = by_session.get((header.sender, header.session_id), [])
         text = ""
         if not mine:
             text = "sent partial signatures without a record of them"
@@ -49,6 +53,11 @@ def _letters(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> N
 def _parts(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> None:
     """What went out to the last signer was somebody's, too."""
     seen: set[tuple[bytes, tuple[SignerPart, ...]]] = set()
+    recorded = {
+        (identity, record.request_id, record.pubnonces, record.psigs)
+        for identity, records in kept.items()
+        for record in records
+    }
     found = [
         (entry.wallet_id, body.request_id, body.parts, f"{chain.file} record {entry.height}")
         for chain in run.of_role("coordinator")
@@ -68,10 +77,7 @@ def _parts(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> Non
                 continue
             identity = wallet.charter.members[part.participant].identity
             result.checked += identity in kept
-            if identity in kept and not any(
-                (one.request_id, one.pubnonces, one.psigs) == (request_id, part.pubnonces, part.psigs)
-                for one in kept[identity]
-            ):
+            if identity in kept and (identity, request_id, part.pubnonces, part.psigs) not in recorded:
                 name = run.roster.name_of(identity)
                 text = "its part of a partly signed request stands in no record of it"
                 result.findings.append(Finding(name, where, text, request_id=request_id))

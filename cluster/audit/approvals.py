@@ -24,6 +24,9 @@ from policy.quorum import Seat
 
 Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
 
+Signers = dict[bytes, dict[bytes, set[bytes]]]
+"""The nodes that have a record of signing, by request id and then by session id."""
+
 
 @dataclass(slots=True)
 class _State:
@@ -37,13 +40,14 @@ class _State:
 def every_approval(run: Run) -> Result:
     """Judge N6."""
     result = Result("N6", "signatures and approvals")
-    signed: dict[tuple[bytes, bytes], set[bytes]] = {}
+    signed: Signers = {}
     unseen = 0
     for chain in run.of_role("node"):
         state = _State()
         for entry in chain.entries:
             if isinstance(entry.body, SignedKept):
-                signed.setdefault((entry.body.request_id, entry.body.session_id), set()).add(chain.identity)
+                sessions = signed.setdefault(entry.body.request_id, {})
+                sessions.setdefault(entry.body.session_id, set()).add(chain.identity)
                 unseen += not _record(run, chain, entry, entry.body, state, result)
             _take(run, chain, entry, state, result)
     _finals(run, signed, result)
@@ -166,9 +170,10 @@ def _order_fault(run: Run, chain: Chain, order: Order, kept: SignedKept, subject
     return f"answered an order that lacks what it demanded: {lacks[0]}" if lacks else ""
 
 
-def _finals(run: Run, signed: dict[tuple[bytes, bytes], set[bytes]], result: Result) -> None:
+def _finals(run: Run, signed: Signers, result: Result) -> None:
     """Every transaction verifies, and its signers signed it together."""
     faults: dict[Transaction, str] = {}
+    here = {chain.identity for chain in run.of_role("node")}
     for chain in run.chains:
         for entry, kept in chain.of(FinalKept):
             if run.lacks_wallet(kept.request_id):
@@ -176,14 +181,14 @@ def _finals(run: Run, signed: dict[tuple[bytes, bytes], set[bytes]], result: Res
             result.checked += 1
             key = (kept.request_id, kept.signatures, kept.signers, kept.transaction)
             if key not in faults:
-                faults[key] = _final_fault(run, kept, signed)
+                faults[key] = _final_fault(run, kept, signed, here)
             if faults[key]:
                 result.findings.append(
                     Finding(chain.name, chain.file, faults[key], entry.height, kept.request_id)
                 )
 
 
-def _final_fault(run: Run, kept: FinalKept, signed: dict[tuple[bytes, bytes], set[bytes]]) -> str:
+def _final_fault(run: Run, kept: FinalKept, signed: Signers, here: set[bytes]) -> str:
     subject = run.subject(kept.request_id)
     if isinstance(subject, str):
         return f"keeps a transaction of a request that cannot be read: {subject}"
@@ -194,10 +199,8 @@ def _final_fault(run: Run, kept: FinalKept, signed: dict[tuple[bytes, bytes], se
     if transaction != kept.transaction:
         return "keeps another transaction than its signatures finish"
     members = subject.wallet.charter.members
-    here = {chain.identity for chain in run.of_role("node")}
     nodes = {members[i].identity for i in kept.signers if i < len(members)} & here
-    sessions = [who for (request_id, _), who in signed.items() if request_id == kept.request_id]
-    if not any(nodes <= who for who in sessions):
+    if not any(nodes <= who for who in signed.get(kept.request_id, {}).values()):
         names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
         return f"keeps a transaction whose signers ({names}) have no record of signing it together"
     return ""

@@ -66,10 +66,11 @@ def check_records(run: Run, result: Result) -> None:
 def check_orders(run: Run, result: Result) -> None:
     """A record of a drill names the session, and the nonces, of an order that was given."""
     orders = _sessions(run)
+    rounds = {session[:2] for session in orders}
     for chain in run.of_role("node"):
         for entry, kept in chain.of(DrillSigned):
             given = orders.get((kept.drill_id, kept.round, kept.session_id))
-            if given is None and not any(key[:2] == (kept.drill_id, kept.round) for key in orders):
+            if given is None and (kept.drill_id, kept.round) not in rounds:
                 result.gaps.append(f"{chain.name}: a drill whose order stands in no transcript here")
             elif given is None or not given.answers(chain.identity, kept):
                 text = "the record of a drill answers no order of it: another session, other nonces, or no signature"

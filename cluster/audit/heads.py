@@ -99,9 +99,10 @@ def _stated(run: Run, result: Result) -> None:
 
 def _boots(run: Run, result: Result) -> None:
     """A party that speaks under a boot id has a record of that start."""
+    explained: dict[bytes, set[bytes]] = {}
+    for chain in run.of_role("node", "coordinator"):
+        explained.setdefault(chain.identity, set()).update(chain.boots, lost_lives(run, chain.identity))
     for (sender, boot_id), where in run.letters.boot_letters.items():
-        chains = [chain for chain in run.of_role("node", "coordinator") if chain.identity == sender]
-        known = any(boot_id in chain.boots for chain in chains)
-        if chains and not known and boot_id not in lost_lives(run, sender):
+        if sender in explained and boot_id not in explained[sender]:
             text = "spoke in a life that its chain knows nothing of"
-            result.findings.append(Finding(chains[0].name, where, text))
+            result.findings.append(Finding(run.roster.name_of(sender), where, text))

@@ -224,7 +224,8 @@ def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
 
 def _spend(run: Run, kept: SignedKept, used: tuple[int, int]) -> Spend | str:
     """The spend as its client signed it; a text where the record says another."""
-    for subject in (run.subject(kept.request_id), run.subject(kept.request_id, used)):
+    for indexes in (None, used):
+        subject = run.subject(kept.request_id, indexes)
         if isinstance(subject, str):
             return f"its request cannot be read: {subject}"
         for reads_proofs in (True, False):  # release 1 books a swap by its address
