@@ -8,9 +8,10 @@ import json
 import os
 import platform
 import sys
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from bench.table import render
+from bench.table import Table, render
 
 PARTS = (
     "crypto",
@@ -19,6 +20,7 @@ PARTS = (
     "process",
     "cluster",
     "release",
+    "speed",
     "flood",
     "growth",
     "wallet",
@@ -38,23 +40,44 @@ def processor() -> str:
     return next((line.split(":", 1)[1].strip() for line in lines if line.startswith("model name")), "unknown")
 
 
+def tables_of(part: str) -> Callable[[], Iterator[Table]]:
+    """Return what measures `PART` or `PART:ROW,ROW`; raise ValueError for an unknown name."""
+    name, _, chosen = part.partition(":")
+    if name not in PARTS:
+        raise ValueError(f"no such part: {name} (there are {', '.join(PARTS)})")
+    if not chosen:
+        return lambda: importlib.import_module(f"bench.{name}").tables()
+    if name != "speed":
+        raise ValueError(f"the rows of {name} cannot be chosen; only those of speed can")
+    from bench import speed
+
+    rows = chosen.split(",")
+    if unknown := [row for row in rows if row not in speed.ROWS]:
+        raise ValueError(f"no such row: {unknown[0]} (there are {', '.join(speed.ROWS)})")
+    return lambda: speed.tables(rows)
+
+
 def main() -> int:
     """Run the parts, print each table as it is done, write the JSON file at the end."""
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument(
-        "parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)}; all if none is named"
+        "parts",
+        nargs="*",
+        metavar="PART",
+        help=f"any of {', '.join(PARTS)}; all if none is named. speed:ROW,ROW measures only those rows",
     )
     parser.add_argument("--json", type=Path, default=RESULTS, metavar="FILE", help="where the numbers go")
     arguments = parser.parse_args()
-    unknown = [part for part in arguments.parts if part not in PARTS]
-    if unknown:
-        parser.error(f"no such part: {unknown[0]} (there are {', '.join(PARTS)})")
+    try:
+        parts = [(part, tables_of(part)) for part in arguments.parts or PARTS]
+    except ValueError as error:
+        parser.error(str(error))
     machine = {"python": platform.python_version(), "processor": processor(), "cores": os.cpu_count()}
     print(f"Python {machine['python']}, {machine['processor']}, {machine['cores']} cores\n", flush=True)
     done: dict[str, object] = {}
-    for part in arguments.parts or PARTS:
+    for part, tables in parts:
         print(f"measuring {part} …", file=sys.stderr, flush=True)
-        for table in importlib.import_module(f"bench.{part}").tables():
+        for table in tables():
             print(render(table) + "\n", flush=True)
             done[table.name] = table.as_json()
     arguments.json.write_text(
