@@ -6,14 +6,16 @@ import ssl
 from pathlib import Path
 
 import pytest
+from money.test_from_a_phone import Counter
 from money.test_invoices import fresh, home, mined, pocket, provider, says, shop  # noqa: F401
-from money.test_swap_witnesses import as_release_2, listed, locked, printed
+from money.test_swap_witnesses import as_release_2, listed, locked, printed, serve
 from worlds.certificates import certificate
 from worlds.provider import Provider
 from worlds.socks import proxy
 
 from chain.source import Seen
 from cluster.errors import NoQuorum
+from cluster.requests.errands import Look
 
 # ruff: noqa: F811 -- fixtures
 
@@ -157,6 +159,19 @@ def test_a_swap_of_release_2_has_no_status(pocket, provider):
     swap = listed(pocket)
     assert (swap["state"], swap["provider_swap_id"], swap["provider_error"]) == ("locked", None, None)
     pocket("pay", text, fails=5)
+
+
+def test_a_phone_shows_a_failure_and_a_claim_without_receipt(pocket, provider, monkeypatch):
+    monkeypatch.setattr("cluster.cli.lightning.offering.POLL_S", 0)
+    _, lockup = locked(pocket, provider)
+    provider.says("1", "invoice.failedToPay", failureReason="x" * 1_000)
+    counter = Counter(pocket)
+    words = counter(Look()).history[0].words
+    assert words.startswith("The provider reports failure")
+    assert "From block 21 on, `assent swap refund" in words
+    pocket.node.confirm(claim := Seen.read(provider.claim(lockup, shop)))
+    serve(pocket, claim)
+    assert "do not pay again" in counter(Look()).history[0].words
 
 
 @pytest.fixture

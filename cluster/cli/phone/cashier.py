@@ -12,7 +12,7 @@ from cluster.cli.book import book_of
 from cluster.cli.call import Call
 from cluster.cli.clients import ClientCall
 from cluster.cli.lightning.invoice import invoice_of
-from cluster.cli.lightning.offering import every_swap
+from cluster.cli.lightning.offering import lockup_notes
 from cluster.cli.lightning.paying import InvoicePayment
 from cluster.cli.money.choice import drafted
 from cluster.cli.money.purse import Known, Purse, purse
@@ -22,7 +22,7 @@ from cluster.cli.money.terms import check_dust, rate_of, terms_of
 from cluster.cli.values import script_of
 from cluster.errors import ClusterError, Refused, StateError, one_line
 from cluster.holdings.payments import ASKED_FOR_S, Begun, State, meant_by, paying
-from cluster.holdings.states import OnChain, SwapState
+from cluster.holdings.states import OnChain
 from cluster.keys.seed import Keys
 from cluster.process.party import opened
 from cluster.requests.errands import (
@@ -174,7 +174,7 @@ def _begun(client: ClientCall, found: Purse, shown: _Drafted) -> Begun:
 
 
 def _holdings(found: Purse) -> Holdings:
-    names, unsent = found.labels.of("tx") | _invoices(found), found.payments.unsent()
+    names, unsent = found.labels.of("tx") | lockup_notes(found), found.payments.unsent()
     moved = [
         Movement(
             one.begun.txid[::-1].hex(), -one.sats, one.at_s, one.begun.state.value, _short(one.begun.why)
@@ -194,22 +194,6 @@ def _holdings(found: Purse) -> Holdings:
         next_receive=max(found.known.used[0], found.book.next_place(0)),
         history=tuple(moved[:NEWEST]),
     )
-
-
-def _invoices(found: Purse) -> dict[str, str]:
-    """What became of the swaps, by the transactions that locked their coins."""
-    said: dict[str, str] = {}
-    for one in every_swap(found):
-        words = {
-            SwapState.PAID: "The invoice is paid.",
-            SwapState.REFUNDED: "The provider did not claim; the coins came back.",
-        }.get(
-            found.swaps.state(one),
-            f"No receipt yet. From block {one.swap.timeout} on, `assent swap refund {one.id}` on the first device "
-            "takes the coins back.",
-        )
-        said |= {point.txid[::-1].hex(): words for point in found.swaps.coins(one)}
-    return said
 
 
 def _short(text: str) -> str:
