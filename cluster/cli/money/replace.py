@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -14,15 +13,15 @@ from cluster.cli.call import Call, common, passphrase_options
 from cluster.cli.clients import ClientCall, as_client
 from cluster.cli.money.choice import enough
 from cluster.cli.money.purse import Known, Purse, purse
-from cluster.cli.money.settle import begin, settle, understood
+from cluster.cli.money.settle import begin, settle
 from cluster.cli.money.terms import rate_of, terms_of
 from cluster.cli.values import duration_s
-from cluster.errors import Refused, UsageError
+from cluster.errors import UsageError
 from cluster.holdings.book import Moved
 from cluster.holdings.intention import Intention, Purpose
-from cluster.holdings.payments import Begun, State
-from policy.profile.wording import place, sats, shown
-from taproot import CHANGE, Coin, Payment, Spend
+from cluster.holdings.payments import Begun
+from policy.profile.wording import shown
+from taproot import Coin, Payment
 from taproot.choose import Draft, Terms, send_all, spend_with
 
 __all__ = ["bump", "cancel", "consolidate"]
@@ -82,23 +81,6 @@ def _bumped(found: Purse, old: _Waiting, terms: Terms, *, everything: bool) -> D
     return spend_with(terms, old.coins, spare, old.payments)
 
 
-def _check_payees(old: _Waiting, replacement: Spend) -> None:
-    """Raise Refused if a replacement pays anybody more than `old` does. This must not rest on the intention."""
-    left: Counter[bytes] = Counter()
-    for payment in old.payments:
-        left[payment.script] += payment.amount_sats
-    for output in replacement.outputs:
-        if output.path is not None and output.path.branch == CHANGE:
-            continue
-        if output.amount_sats > left[output.script_pubkey]:
-            raise Refused(
-                f"the replacement would pay {sats(output.amount_sats)} to {place(output)}, more than the "
-                f"{sats(left[output.script_pubkey])} of the payment that it replaces, so it was dropped; "
-                "run the command again for a new draft"
-            )
-        left[output.script_pubkey] -= output.amount_sats
-
-
 def _check_alone(found: Purse, old: _Waiting) -> None:
     """Replacing a transaction undoes what hangs on it: no later payment to others may."""
     hanging = found.book.hanging_on(old.txid) - {old.txid}
@@ -152,8 +134,6 @@ def _replace(
             begun = found.payments.replacing(old.txid, cancels=purpose is Purpose.CANCEL)
             if begun is None:
                 begun = _begin_replacement(client, found, old, purpose, speed)
-            elif begun.state is State.ASKED:
-                _check_resumed(client, found, old, begun)
             settle(client, found, begun, wait_s=wait_s)
 
 
@@ -173,21 +153,10 @@ def _begin_replacement(
             draft = _bumped(found, old, terms, everything=meant.sweeps)
         else:
             draft = send_all(terms, old.coins, terms.wallet.script(terms.change))
-    draft = _dearer(old, terms, draft)
-    _check_payees(old, understood(client, found, draft.psbt, leaf).spend)
-    begun = begin(client, found, str(meant), draft, replaces=old.txid)
+    begun = begin(client, found, str(meant), _dearer(old, terms, draft), replaces=old.txid)
     if offline:
         found.payments.note_offline(begun)
     return begun
-
-
-def _check_resumed(client: ClientCall, found: Purse, old: _Waiting, begun: Begun) -> None:
-    """Drop a stored replacement that overpays: an earlier release may have drafted one."""
-    try:
-        _check_payees(old, understood(client, found, begun.psbt, begun.leaf).spend)
-    except Refused as refused:
-        found.payments.move(begun.number, State.FAILED, str(refused))
-        raise
 
 
 @click.command()

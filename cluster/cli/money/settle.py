@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 from chain.source import Seen
 from cluster.cli.clients import ClientCall
+from cluster.cli.money.overpay import refuse_overpayment
 from cluster.cli.money.purse import Purse
 from cluster.cli.money.sending import send
 from cluster.cli.sign import ask
@@ -92,6 +93,7 @@ def carry(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wait
     """Have a payment signed and sent, as far as it is not; raises as `settle`."""
     verdicts = Verdicts(client.party.need_roster())
     if found.book.state(begun.txid) is OnChain.UNKNOWN:
+        refuse_overpayment(found, begun, subject.spend)
         asked_at = time.monotonic()
         verdicts = _signed(client, found, begun, subject, wait_s)
         if time.monotonic() - asked_at > _IDLE_S:
