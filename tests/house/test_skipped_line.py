@@ -42,7 +42,9 @@ def test_the_line_stands_just_before_the_totals(tmp_path, workers):
     command = [sys.executable, "-m", "pytest", "-ra", "-p", "worlds.skipped", "-n", workers]
     run = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=True)
     line, totals = run.stdout.splitlines()[-2:]
-    assert line == "outside vectors and peers skipped: real chain data (2), btcd (1); see docs/test-inputs.md"
+    assert line == (
+        "outside vectors and peers skipped: real chain data (2), btcd or ElectrumX (1); see docs/test-inputs.md"
+    )
     assert "1 passed, 4 skipped" in totals
 
 

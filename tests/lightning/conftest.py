@@ -38,7 +38,7 @@ CHANNEL_SATS = 10_000_000
 @pytest.fixture(scope="module")
 def btcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Btcd]:
     """The chain. Rewards go to the faucet, so mining does not change what the wallet holds."""
-    for name, binary in (("btcd", btcd_program()), ("lnd", lnd_program())):
+    for name, binary in (("lnd", lnd_program()), ("btcd", btcd_program())):
         if not binary.exists():
             pytest.skip(f"needs {name} at {binary}: make peers, or name one in ASSENT_{name.upper()}")
     with Btcd(tmp_path_factory.mktemp("btcd"), FAUCET, tls=True) as node:

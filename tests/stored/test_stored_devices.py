@@ -28,8 +28,12 @@ STATUS = {"do": "status"}
 @pytest.fixture(scope="module", params=releases("devices-{}.tar.gz"))
 def stored(request, tmp_path_factory):
     """The tests of this file run in their order on one copy of each sample; those that change it come last."""
-    with opened(request.param, tmp_path_factory.mktemp("d")) as devices_and_facts:
-        yield devices_and_facts
+    with opened(request.param, tmp_path_factory.mktemp("d")) as (devices, facts):
+        # Until a peer vouches for its records, a restarted node may take back its question to the owner.
+        for name in ONLINE:
+            until(f"{name} is vouched for", lambda name=name: devices.ask(name, STATUS)["heads"]["settled"])
+            until(f"{name} asks about the stored payment", lambda name=name: devices.pending(name))
+        yield devices, facts
 
 
 def changed_answers(devices, facts, ignored=()):
