@@ -54,6 +54,13 @@ def with_proofs(
     return write_frame([frame.global_map, *frame.inputs, *frame.outputs])
 
 
+def without_receipts(psbt: bytes) -> bytes:
+    """Return the PSBT without the receipts of earlier swaps in its proofs."""
+    frame = read_frame(psbt)
+    outputs = ({key: value for key, value in fields.items() if key != RECEIPTS} for fields in frame.outputs)
+    return write_frame([frame.global_map, *frame.inputs, *outputs])
+
+
 def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recovery: bool) -> SpendOutput:
     """An output with what its proof shows, or with why it shows nothing; that is the policy's to refuse."""
     try:

@@ -34,6 +34,7 @@ from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
 from policy.profile.spend_words import describe as describe_spend
 from taproot import SignedTransaction
+from taproot.swap_fields import without_receipts
 
 __all__ = ["ask", "give_partly", "sign"]
 
@@ -188,8 +189,17 @@ def _subject(client: ClientCall, wallet: str, body: Request, swap: str) -> Subje
     """The request as the nodes will read it, with all that the wallet can add to its PSBT."""
     known = wallet_of(client.book, wallet).wallet
     assert known is not None  # wallet_of gives finished ones only
-    psbt = _proven(client, known, placed(client.call, known, body.psbt), swap)
-    return read_once(known, replace(body, psbt=psbt), client.party.part.identity)
+    bare = placed(client.call, known, body.psbt)
+    psbt, identity = _proven(client, known, bare, swap), client.party.part.identity
+    subject = read_once(known, replace(body, psbt=psbt), identity)
+    before = client.asked_before(subject.spend) if psbt != bare else ()
+    # The receipts that we add change with each paid invoice, and the same file must still find its request.
+    for asked in before:
+        if without_receipts(asked.subject.psbt) == without_receipts(psbt):
+            earlier = read_once(known, replace(body, psbt=asked.subject.psbt), identity)
+            if same_request(before, earlier, now().wall_ms) is not None:
+                return earlier
+    return subject
 
 
 def _introduced(client: ClientCall, subject: Subject, note: str) -> tuple[Asked | None, Unusual]:
