@@ -59,21 +59,50 @@ class Agreeing:
         return max(self.first, self._sources[0].height_at(time_s))
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """What they say of each block, put together, once they agree about who was paid in it."""
-        paid, told = set(scripts), [one.blocks(scripts, first, last) for one in self._sources]
-        next_ones = [next(one, None) for one in told]
-        while any(next_ones):
-            height = min(one[0] for one in next_ones if one is not None)
-            said = [one[1] if one is not None and one[0] == height else () for one in next_ones]
-            hits = [{seen.txid for seen in one if any(out[0] in paid for out in seen.pays)} for one in said]
-            whole = all(getattr(one, "stored_from", 0) <= height for one in self._sources)
-            if whole and any(one != hits[0] for one in hits):
+        """Yield what they have of each block, merged, once they agree about who was paid in it."""
+        wanted, rechecked_at = set(scripts), None
+        while True:
+            for height, versions in self._side_by_side(scripts, first, last):
+                if disputed := self._disputed(height, versions, wanted):
+                    break
+                yield height, _merged(versions)
+            else:
+                return
+            if height == rechecked_at:
                 raise Disagreement(f"{self.where} do not agree about who was paid in block {height}")
-            yield height, _merged(said)
-            next_ones = [
-                next(told[at], None) if one is not None and one[0] == height else one
-                for at, one in enumerate(next_ones)
+            self.recheck(
+                disputed
+            )  # an honest Electrum server announces a block before the scripts that it changed
+            first = rechecked_at = height
+
+    def _side_by_side(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, list[Sequence[Seen]]]]:
+        streams = [source.blocks(scripts, first, last) for source in self._sources]
+        heads = [next(stream, None) for stream in streams]
+        while any(heads):
+            height = min(head[0] for head in heads if head is not None)
+            yield height, [head[1] if head is not None and head[0] == height else () for head in heads]
+            heads = [
+                next(stream, None) if head is not None and head[0] == height else head
+                for stream, head in zip(streams, heads, strict=True)
             ]
+
+    def _disputed(self, height: int, versions: Sequence[Sequence[Seen]], wanted: set[bytes]) -> set[bytes]:
+        """Return the wanted scripts that are paid in some versions of a block, and not in all."""
+        if any(getattr(source, "stored_from", 0) > height for source in self._sources):
+            return set()  # a pruned node knows only what is unspent
+        paid = [
+            {(tx.txid, script) for tx in version for script, _ in tx.pays if script in wanted}
+            for version in versions
+        ]
+        return {script for _, script in paid[0].union(*paid) - paid[0].intersection(*paid)}
+
+    def recheck(self, scripts: Iterable[bytes]) -> None:
+        """Pass it on to each."""
+        scripts = list(scripts)
+        for source in self._sources:
+            source.recheck(scripts)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return what any of them lists."""

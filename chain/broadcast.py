@@ -22,6 +22,7 @@ EVIDENCE_WAIT_S = 30.0
 
 _PEERS = 2
 _ASK_EVERY_S = 1.0
+_DELIVERY_WAIT_S = 5.0
 _POLL_S = 0.05
 _REPORT_AFTER_S = 2.0
 
@@ -34,6 +35,7 @@ class _Offer:
     tx: Tx
     reject_reason: str | None = None
     outcome: ChainFault | None = None
+    has_answered: bool = False
     _ask_at: float = 0.0
     _sent_again: bool = False
 
@@ -58,6 +60,10 @@ class _Offer:
             return False
 
     def _handle(self, message: Message) -> bool:
+        self.has_answered |= message.command in (
+            "tx",
+            "notfound",
+        )  # to our request, which followed the transaction
         if message.command == "tx":
             return bool(Tx.parse(message.payload).id == self.tx.id)
         if message.command == "inv":
@@ -114,7 +120,8 @@ def broadcast(
                 break
         if not offers:
             raise ChainFault("; ".join(skipped[:3]))
-        if _await_evidence(offers, reporter):
+        if (witness := _await_evidence(offers, reporter)) is not None:
+            _await_delivery([offer for offer in offers if offer is not witness])
             return
     rejections = [offer.outcome for offer in offers if isinstance(offer.outcome, NotTaken)]
     if len(rejections) == len(offers):
@@ -122,17 +129,25 @@ def broadcast(
     raise NoEvidence("; ".join([*(offer.explain() for offer in offers), *skipped[:1]]))
 
 
-def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> bool:
+def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> _Offer | None:
     began, reported = time.monotonic(), False
     while (waiting := [offer for offer in offers if offer.outcome is None]) and (
         waited_s := time.monotonic() - began
     ) < EVIDENCE_WAIT_S:
-        # A list, so that every peer gets the transaction even if the first one answers at once.
-        if any([offer.has_evidence() for offer in waiting]):  # noqa: C419
-            return True
+        for offer in waiting:
+            if offer.has_evidence():
+                return offer
         if waited_s > _REPORT_AFTER_S and not reported:
             reported = True
             reporter.warn(
                 f"waiting up to {EVIDENCE_WAIT_S:g} s for a peer to show that it has the transaction"
             )
-    return False
+    return None
+
+
+def _await_delivery(offers: Sequence[_Offer]) -> None:
+    """Let the other peers process the transaction: the one that gave evidence may lie, and pass it on to nobody."""
+    end = time.monotonic() + _DELIVERY_WAIT_S
+    for offer in offers:
+        while offer.outcome is None and not offer.has_answered and time.monotonic() < end:
+            offer.has_evidence()

@@ -13,7 +13,17 @@ TOR = "127.0.0.1:9050"
 PROXY_TIMEOUT_FACTOR = 3
 """Timeouts are this many times longer through a proxy: a Tor circuit adds seconds."""
 
-_LOCAL_SUFFIXES = (".localhost", ".local", ".lan", ".home.arpa", ".internal")
+_LOCAL_SUFFIXES = (
+    ".localhost",
+    ".localdomain",
+    ".local",
+    ".lan",
+    ".home",
+    ".home.arpa",
+    ".internal",
+    ".fritz.box",
+    ".ts.net",
+)
 
 
 def is_onion(host: str) -> bool:
@@ -90,5 +100,6 @@ def _through(proxy: str, host: str, port: int, timeout_s: float) -> socket.socke
     except ProxyConnectionError:
         raise OSError(f"no SOCKS proxy at {proxy}; start Tor, or correct `socks` in config.yaml") from None
     except (ProxyError, ProxyTimeoutError, ValueError) as error:
-        raise OSError(f"the SOCKS proxy {proxy} reports: {error}") from None
+        hint = "" if is_onion(host) else "; give a machine of your own network by its IP address"
+        raise OSError(f"the SOCKS proxy {proxy} reports: {error}{hint}") from None
     return connected

@@ -35,7 +35,7 @@ class PublicPeers:
 
     def remember(self, address: Address) -> None:
         """Store the address of a peer that agreed with another about the chain."""
-        if _ip(address[0]) is not None:  # a seed's name leads to another node each time
+        if not is_seed_name(address[0]):
             self._run("REPLACE INTO peer VALUES (?, ?)", *address)
             newest = "SELECT rowid FROM peer ORDER BY rowid DESC LIMIT ?"
             self._run(f"DELETE FROM peer WHERE rowid NOT IN ({newest})", _MOST_REMEMBERED)  # noqa: S608
@@ -51,6 +51,11 @@ class PublicPeers:
                 return db.execute(query, values).fetchall()
         except sqlite3.Error:
             return []
+
+
+def is_seed_name(host: str) -> bool:
+    """Return True for a seed that is dialled by name through a proxy: it leads to another node each time."""
+    return _ip(host) is None
 
 
 def same_netgroup(host: str, other: str) -> bool:

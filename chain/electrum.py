@@ -12,7 +12,7 @@ from typing import Any
 
 from btclib.tx import Tx
 
-from chain.electrum_histories import SUBSCRIBE, Entry, Histories
+from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, twice
 from chain.line import believed
@@ -91,6 +91,11 @@ class Electrum(Server):
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return the confirmed transactions of the scripts that are subscribed to."""
         return [entry for entry in self._histories.subscribed() if entry[0] > 0]
+
+    def recheck(self, scripts: Iterable[bytes]) -> None:
+        """Fetch the histories of these scripts again: their notification may still be on its way."""
+        for script in scripts:
+            self._histories.changed(script_hash(script))
 
     def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, Seen]]:
         """Fetch these transactions; yield each with its height and its position in the block."""

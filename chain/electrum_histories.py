@@ -19,7 +19,8 @@ Entry = tuple[int, bytes]
 """A height (0 or less in the mempool) and a txid in internal order."""
 
 
-def _script_hash(script: bytes) -> str:
+def script_hash(script: bytes) -> str:
+    """Return the name of a script in the Electrum protocol."""
     return sha256(script).digest()[::-1].hex()
 
 
@@ -33,10 +34,10 @@ class Histories:
         self._polled: set[str] = set()
         self._can_subscribe = True
 
-    def changed(self, script_hash: str) -> None:
-        """Note a notification of the server."""
-        if script_hash in self._known:
-            self._stale.add(script_hash)
+    def changed(self, key: str) -> None:
+        """Note that the history of this script hash has changed."""
+        if key in self._known:
+            self._stale.add(key)
 
     def new_block(self, *, reorganised: bool) -> None:
         """Note a new tip. Notifications come later, so what has most likely changed is fetched without one."""
@@ -47,7 +48,7 @@ class Histories:
 
     def of(self, scripts: Sequence[bytes]) -> set[Entry]:
         """Return the entries of these scripts."""
-        keys = [_script_hash(script) for script in scripts]
+        keys = [script_hash(script) for script in scripts]
         new = [key for key in keys if key not in self._known]
         if len(keys) == 1:
             # As for a swap, whose blocks are read only once: it cannot depend on a notification that may be late.

@@ -52,6 +52,9 @@ class Headed:
         """Return nothing: only an Electrum server lists transactions by script."""
         return ()
 
+    def recheck(self, scripts: Iterable[bytes]) -> None:
+        """Do nothing: only an Electrum server's answers are cached by script."""
+
     def close(self) -> None:
         """Let go of the file; harmless twice."""
         self._heads.close()

@@ -7,7 +7,7 @@ from itertools import chain
 from typing import TypeVar
 
 from chain.dial import Dialer
-from chain.discovery import PublicPeers, same_netgroup
+from chain.discovery import PublicPeers, is_seed_name, same_netgroup
 from chain.line import Address, ConnectionLost, Line
 from chain.source import ChainFault, Reporter
 from taproot import Network
@@ -20,7 +20,7 @@ _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerbl
 class Peers:
     """The open connections, and the addresses that can take their place.
 
-    Work is done in rounds. In one round each address is tried once, and once more after a lost connection; so every
+    Work is done in rounds. In one round each address is tried once, and once more after a lost connection. So every
     loop that drops a peer and tries again comes to an end.
     """
 
@@ -52,7 +52,7 @@ class Peers:
     def add(self) -> Line | None:
         """Connect to one more peer; None if no address is left."""
         while (address := next(self._untried, None)) is not None:
-            if address in self._tried or self._is_near_another(address):
+            if not self._is_candidate(address):
                 continue
             self._tried.add(address)
             if self._unreported:
@@ -67,10 +67,14 @@ class Peers:
             return line
         return None
 
-    def _is_near_another(self, address: Address) -> bool:
-        return self._public is not None and any(
-            same_netgroup(address[0], line.address[0]) for line in self.lines
-        )
+    def _is_candidate(self, address: Address) -> bool:
+        if self._public is None:
+            return address not in self._tried
+        if any(line.address == address or same_netgroup(address[0], line.address[0]) for line in self.lines):
+            return False
+        return address not in self._tried or is_seed_name(
+            address[0]
+        )  # which the seeds yield only a few times
 
     def _connect(self, address: Address) -> Line:
         line = Line(*address, self._network, dialer=self._dialer)

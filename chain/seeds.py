@@ -45,7 +45,7 @@ def found(network: Network, dialer: Dialer = DIRECT) -> Iterator[Address]:
 
 def _hosts(name: str, dialer: Dialer) -> Iterator[str]:
     if dialer.proxy_for(name):
-        yield name  # the proxy resolves it, and connects to one of its nodes
+        yield from [name] * _PER_SEED  # the proxy resolves it, and connects to one of its nodes
         return
     try:
         answers = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG)

@@ -149,6 +149,9 @@ class Source(Protocol):
         Only an Electrum server has such a list, and it may add to a block that was scanned already.
         """
 
+    def recheck(self, scripts: Iterable[bytes]) -> None:
+        """Forget what is cached about these scripts, because another source contradicts it."""
+
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction, and return only with evidence that it was accepted.
 

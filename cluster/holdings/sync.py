@@ -58,8 +58,8 @@ def _read_missed(book: Book, source: Source, used: Sequence[int], since_s: int, 
         heights = sorted({height for height, _ in missed if height >= oldest})
         if not heights:
             return
-        for height in heights:
-            _read(book, source, used, height, height)
+        # Up to the tip: a later transaction that spends a missed coin was stored without that input.
+        _read(book, source, used, heights[0], tip)
         tried.update(heights)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from contextlib import closing
 from pathlib import Path
 
@@ -246,3 +247,10 @@ def test_a_fee_filter_raises_the_rate_only_so_far(tmp_path, filters_kvb, least_k
     ):
         nodes.follow()
         assert (nodes.least_rate_kvb(), nodes.rate()) == (least_kvb, rate)
+
+
+def test_a_peer_that_serves_the_transaction_at_once_does_not_keep_it_from_the_other(tmp_path):
+    with PaperPeer(FEW) as eager, PaperPeer(FEW) as slow, dial(tmp_path, eager, slow) as nodes:
+        slow.answers["tx"] = lambda raw: threading.Event().wait(0.3) or ()
+        nodes.send(RAW)
+        assert TX.id in slow.accepted

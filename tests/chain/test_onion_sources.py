@@ -12,6 +12,7 @@ from worlds.socks import proxy
 
 from chain.announced import Announcements
 from chain.dial import TOR, Dialer
+from chain.seeds import SEEDS
 from chain.source import ChainFault
 from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace
 from cluster.holdings.reach import reach
@@ -75,7 +76,7 @@ def test_sync_broadcast_and_announcements_go_through_the_proxy(tmp_path):
 def test_public_nodes_are_found_through_the_proxy(tmp_path):
     with proxy({}) as tor, pytest.raises(ChainFault, match="too few public"):
         reach(tmp_path / "headers", "signet", [], tor.where)
-    assert sorted(tor.asked) == [
+    assert sorted(set(tor.asked)) == [
         "x49.seed.signet.achownodes.xyz:38333",
         "x49.seed.signet.bitcoin.sprovoost.nl:38333",
     ]
@@ -94,3 +95,16 @@ def test_without_the_setting_only_onion_names_need_tor():
         TOR,
         "",
     ]
+
+
+def test_a_seed_behind_the_proxy_is_tried_again_after_a_dead_node(tmp_path, monkeypatch):
+    monkeypatch.setitem(SEEDS, Network.REGTEST, ("one.example", "other.example"))
+
+    class DeadAtFirst(dict):
+        def __contains__(self, name):
+            return tor.asked.count(f"{name}:18444") > 1
+
+    with PaperPeer(a_chain([SCRIPT])) as peer:
+        leads = DeadAtFirst({"x49.one.example": peer.place[1], "x49.other.example": peer.place[1]})
+        with proxy(leads) as tor, closing(reach(tmp_path / "headers", "regtest", [], tor.where)) as source:
+            assert source.follow().height == 1
