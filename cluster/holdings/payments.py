@@ -37,6 +37,9 @@ class State(StrEnum):
     FAILED = "failed"
 
 
+NEVER_SENT = "no backend has been given it"
+"""The `why` of a signed payment that has certainly not left this machine. Any other may be on the network."""
+
 ASKED_FOR_S = 24 * 3600
 """So long the nodes may answer a request, and no other payment takes its coins."""
 
@@ -278,11 +281,12 @@ class Payments:
         return {OutPoint(txid, vout) for txid, vout in rows}
 
     def unsent(self) -> set[bytes]:
-        """Transactions that are signed, and that the network has not got yet: nothing can hang on them."""
-        return {
-            txid
-            for (txid,) in self._book.rows("SELECT txid FROM payment WHERE state = ?", State.SIGNED.value)
-        }
+        """Return the signed transactions that are not known to be on the network: nothing may hang on them.
+
+        A block is evidence too, whether or not a command saw it.
+        """
+        query = "SELECT txid FROM payment JOIN tx USING (txid) WHERE state = ? AND height IS NULL"
+        return {txid for (txid,) in self._book.rows(query, State.SIGNED.value)}
 
 
 def _being_asked() -> tuple[str, int, int]:

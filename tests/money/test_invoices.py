@@ -4,6 +4,7 @@ import json
 import os
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from money.test_from_a_phone import Counter
@@ -318,3 +319,37 @@ def test_an_invoices_words_reach_the_terminal_escaped(capsys):
         "words    “tea\\x1b[2J\\npayee me” (unverified)",
         "expired  2020-09-13 13:26 UTC",
     ]
+
+
+def test_the_same_sign_command_finds_its_request_after_another_invoice_was_paid(pocket, provider):
+    other, text = fresh(), fresh()
+    pocket("pay", other, "--provider", provider.url, fails=5)
+    lockup = mined(pocket)
+    offer = pocket("swap", "offer", text, "--provider", provider.url)
+    script = address_to_script(offer["address"], Network.REGTEST)
+    Path("bare.psbt").write_bytes(payment(pocket.wallet, script=script, amount_sats=50_400, label=text))
+    pocket("sign", "bare.psbt", "--tx", *PASS)
+    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
+    assert pocket("pay", other)["state"] == "paid"
+    asked = pocket.asked
+    pocket("sign", "bare.psbt", "--tx", *PASS)
+    assert pocket.asked == asked, "a new request: approvals and delays start again"
+
+
+def test_the_change_of_a_lockup_that_was_mined_without_evidence_can_be_spent(pocket, provider):
+    text = fresh()
+    pocket.without_evidence("pay", text, "--provider", provider.url, passes_on=True)
+    pocket.node.confirm(Seen.read(provider.claim(mined(pocket), shop)))
+    assert pocket("pay", text)["state"] == "paid"
+    assert pocket("pay", MINER, "350_000sat", "--fee", "2sat/vB")["sent_sats"] == 350_000
+
+
+def test_a_lockup_that_may_be_in_a_mempool_is_not_given_up_when_its_invoice_expires(
+    pocket, provider, monkeypatch
+):
+    text = fresh()
+    pocket.without_evidence("pay", text, "--provider", provider.url, passes_on=True)
+    monkeypatch.setattr("cluster.cli.money.sending.time", SimpleNamespace(time=lambda: time.time() + 86_401))
+    pocket("pay", text, fails=9)
+    assert "invoice has expired" in pocket.said
+    assert "can still be mined" in pocket.said

@@ -10,7 +10,7 @@ from worlds.btcd import MINER
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
-from chain.source import ChainFault, NoEvidence, Tip
+from chain.source import ChainFault, NoEvidence, NotTaken, Tip
 from cluster.cli.commands import run
 from cluster.cli.values import coin_of
 from cluster.errors import PeerError
@@ -40,26 +40,10 @@ def paid(pocket: Pocket) -> list[int]:
     ]
 
 
-def without_evidence(pocket: Pocket, *words: str, passes_on: bool = False) -> None:
-    """Run a command while the node is silent about what it is given."""
-    send = pocket.node.send
-
-    def silent(raw: bytes) -> None:
-        if passes_on:
-            send(raw)
-        raise NoEvidence("paper did not have it in time")
-
-    pocket.node.send = silent
-    pocket(*words, fails=0 if words[0] == "history" else 9)
-    pocket.node.send = send
-    assert "broadcast" not in pocket.said
-    assert "can still be mined" in pocket.said
-
-
 @pytest.mark.parametrize("passes_on", [False, True])
 def test_a_payment_without_evidence_stays_signed_and_is_paid_once(pocket: Pocket, passes_on: bool) -> None:
-    without_evidence(pocket, *PAY, passes_on=passes_on)
-    without_evidence(pocket, "history")
+    pocket.without_evidence(*PAY, passes_on=passes_on)
+    pocket.without_evidence("history")
     pocket(*PAY)
     assert "broadcast: " in pocket.said
     assert (paid(pocket), pocket.asked) == ([30_000], 1)
@@ -68,7 +52,7 @@ def test_a_payment_without_evidence_stays_signed_and_is_paid_once(pocket: Pocket
 def test_a_payment_that_the_node_has_lost_is_not_said_to_wait_for_a_block(pocket: Pocket) -> None:
     pocket(*PAY)
     pocket.node.pool.clear()
-    without_evidence(pocket, *PAY)
+    pocket.without_evidence(*PAY)
     pocket(*PAY)
     assert paid(pocket) == [30_000]
 
@@ -292,3 +276,36 @@ def test_other_commands_work_while_the_chain_is_read(pocket: Pocket, monkeypatch
     monkeypatch.setattr(pocket.node, "follow", long)
     pocket(*PAY)
     assert codes == [0]
+
+
+def test_the_change_of_a_payment_that_was_mined_without_evidence_can_be_spent(pocket: Pocket) -> None:
+    pocket.without_evidence("pay", MINER, "200_000sat", "--fee", "2sat/vB", passes_on=True)
+    pocket.node.confirm()
+    pocket(*PAY)
+    assert paid(pocket) == [200_000, 30_000]
+
+
+@pytest.mark.parametrize("command", ["bump", "cancel"])
+def test_a_replacement_that_was_dropped_in_silence_is_resent_or_raised(pocket: Pocket, command: str) -> None:
+    pocket(*PAY)
+    pocket.without_evidence(command, "--fee", "5sat/vB")
+    pocket.without_evidence(command, "--fee", "5sat/vB")
+    assert pocket.asked == 2
+    assert pocket(command, "--fee", "50sat/vB")["fee_sats"] > 4_000
+    assert paid(pocket) == ([30_000] if command == "bump" else [])
+
+
+@pytest.mark.parametrize("first_try", [NoEvidence, KeyboardInterrupt, ChainFault])
+def test_a_rejection_ends_only_a_payment_that_no_backend_had_before(pocket: Pocket, first_try: type) -> None:
+    def fail(fault: BaseException) -> None:
+        def send(raw: bytes) -> None:
+            raise fault
+
+        pocket.node.send = send
+
+    fail(first_try("paper"))
+    pocket(*PAY, fails=130 if first_try is KeyboardInterrupt else 9)
+    fail(NotTaken("the network refuses the transaction: mempool min fee not met"))
+    pocket(*PAY, fails=9)
+    assert ("nothing was paid" in pocket.said) == (first_try is ChainFault)
+    assert bool(pocket("history")["unfinished"]) == (first_try is not ChainFault)

@@ -11,7 +11,7 @@ from worlds.homely import PASS, Home
 from worlds.paper_chain import PaperChain
 from worlds.world import World
 
-from chain.source import ChainFault, NotTaken, Seen
+from chain.source import ChainFault, NoEvidence, NotTaken, Seen
 from cluster.cli.clients import ClientCall
 from cluster.cli.commands import run
 from cluster.cli.verdicts import Verdicts
@@ -148,6 +148,21 @@ class Pocket:
     def earn(self, *amounts: int) -> None:
         """Others pay this wallet, in one block."""
         self.node.confirm(*(self.node.tx([], [(self.own(n), sats)]) for n, sats in enumerate(amounts)))
+
+    def without_evidence(self, *words: str, passes_on: bool = False) -> None:
+        """Run a command while the node is silent about what it is given."""
+        send = self.node.send
+
+        def silent(raw: bytes) -> None:
+            if passes_on:
+                send(raw)
+            raise NoEvidence("paper did not have it in time")
+
+        self.node.send = silent
+        self(*words, fails=0 if words[0] == "history" else 9)
+        self.node.send = send
+        assert "broadcast" not in self.said
+        assert "can still be mined" in self.said
 
     def __call__(self, *words: str, fails: int = 0) -> Mapping[str, object]:
         self.capsys.readouterr()

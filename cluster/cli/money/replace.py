@@ -14,7 +14,7 @@ from cluster.cli.clients import ClientCall, as_client
 from cluster.cli.money.choice import enough
 from cluster.cli.money.purse import Known, Purse, purse
 from cluster.cli.money.settle import begin, settle
-from cluster.cli.money.terms import rate_of, terms_of
+from cluster.cli.money.terms import parse_rate, rate_of, terms_of
 from cluster.cli.values import duration_s
 from cluster.errors import UsageError
 from cluster.holdings.book import Moved
@@ -132,9 +132,14 @@ def _replace(
         with purse(call, client.party.place, known, client.party) as found:
             old = _waiting(found, txid)
             begun = found.payments.replacing(old.txid, cancels=purpose is Purpose.CANCEL)
-            if begun is None:
+            if begun is None or (begun.txid == old.txid and _is_above(speed[0], old)):
                 begun = _begin_replacement(client, found, old, purpose, speed)
             settle(client, found, begun, wait_s=wait_s)
+
+
+def _is_above(fee: str, old: _Waiting) -> bool:
+    """Return True if --fee is above the rate of `old`: a replacement that peers dropped is then raised."""
+    return bool(fee) and parse_rate(fee) * old.vsize > old.fee_sats * 1000
 
 
 def _begin_replacement(

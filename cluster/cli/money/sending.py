@@ -7,7 +7,7 @@ import time
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
 from cluster.cli.money.purse import Purse
 from cluster.errors import ChainError, one_line
-from cluster.holdings.payments import ASKED_FOR_S, Begun, State
+from cluster.holdings.payments import ASKED_FOR_S, NEVER_SENT, Begun, State
 from cluster.holdings.states import OnChain
 
 __all__ = ["send", "send_signed"]
@@ -27,38 +27,49 @@ def send_signed(found: Purse) -> None:
 
 def send(found: Purse, begun: Begun) -> None:
     """Broadcast a payment, also one that was broadcast before: nodes forget. ChainError without evidence."""
-    raw, talk = found.book.raw(begun.txid), found.call.output.talk
-    assert raw is not None  # it was written down when it was signed
-    is_first = begun.state in {State.ASKED, State.SIGNED}
+    payments, talk = found.payments, found.call.output.talk
+    begun = payments.of(begun.txid) or begun  # as it stands now that it is signed
+    had_evidence = begun.state not in {State.ASKED, State.SIGNED}
     try:
-        source = found.online()
-        if is_first:
-            _check_invoices(found, raw)
-        source.send(raw)
+        _hand_over(found, begun, had_evidence)
     except (ChainFault, ChainError) as fault:
         found.follow()
         if found.book.state(begun.txid) is not OnChain.WAITING:
             return
-        if is_first:
+        if not had_evidence:
             raise _unsent(found, begun, fault) from None
         if isinstance(fault, NotTaken | NoEvidence):  # the earlier evidence no longer holds
             raise _in_doubt(begun, "was sent before, but may no longer be on the network", fault) from None
         talk(f"  sent before, and not again: {one_line(str(fault))}")
         return
-    if not is_first:
+    if had_evidence:
         return
-    found.payments.move(begun.number, State.SENT)
-    replaced = found.payments.of(begun.replaces) if begun.replaces else None
+    payments.move(begun.number, State.SENT)
+    replaced = payments.of(begun.replaces) if begun.replaces else None
     if replaced is not None:
-        found.payments.move(replaced.number, State.REPLACED)
+        payments.move(replaced.number, State.REPLACED)
     talk(f"broadcast: {begun.txid[::-1].hex()}")
 
 
-def _in_doubt(begun: Begun, status: str, fault: Exception) -> ChainError:
-    return ChainError(
-        f"{begun.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
-        "repeat this command, raise the fee with `assent bump`, or take it back with `assent cancel`"
-    )
+def _is_new(begun: Begun) -> bool:
+    return begun.state is State.ASKED or (begun.state, begun.why) == (State.SIGNED, NEVER_SENT)
+
+
+def _hand_over(found: Purse, begun: Begun, had_evidence: bool) -> None:
+    raw, source = found.book.raw(begun.txid), found.online()
+    assert raw is not None  # it was written down when it was signed
+    if not had_evidence:
+        _check_invoices(found, raw)
+    if _is_new(
+        begun
+    ):  # stored first: from here on it may be on the network, whatever becomes of this command
+        found.payments.move(begun.number, State.SIGNED)
+    try:
+        source.send(raw)
+    except ChainFault as fault:
+        if _is_new(begun) and not isinstance(fault, NotTaken | NoEvidence):  # no backend got it
+            found.payments.move(begun.number, State.SIGNED, NEVER_SENT)
+        raise
 
 
 def _check_invoices(found: Purse, raw: bytes) -> None:
@@ -69,8 +80,8 @@ def _check_invoices(found: Purse, raw: bytes) -> None:
 
 
 def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
-    """Why it was not sent; after a refusal it is given up, and the next try shares a coin with it."""
-    if isinstance(fault, NoEvidence):
+    """Explain a failed broadcast. Only a rejection at the first try ends the payment; its next try shares a coin."""
+    if isinstance(fault, NoEvidence) or not _is_new(begun):
         return _in_doubt(begun, "is signed, but may not have reached the network", fault)
     if not isinstance(fault, NotTaken):
         return ChainError(f"signed, and not sent: {fault}; the same command sends it")
@@ -78,3 +89,10 @@ def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
     found.payments.move(begun.number, State.FAILED, str(fault))
     stands = "what it was to replace stands" if begun.replaces else "nothing was paid"
     return ChainError(f"{fault}; {stands}")
+
+
+def _in_doubt(begun: Begun, status: str, fault: Exception) -> ChainError:
+    return ChainError(
+        f"{begun.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
+        "repeat this command, raise the fee with `assent bump --fee RATE`, or take it back with `assent cancel`"
+    )

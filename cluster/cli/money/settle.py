@@ -15,7 +15,7 @@ from cluster.cli.sign import ask
 from cluster.cli.verdicts import Verdicts
 from cluster.devices.asked import same_request
 from cluster.errors import Refused, UsageError, Waiting
-from cluster.holdings.payments import ASKED_FOR_S, TRIP_S, Begun, State, leaf_of
+from cluster.holdings.payments import ASKED_FOR_S, NEVER_SENT, TRIP_S, Begun, State, leaf_of
 from cluster.holdings.states import OnChain
 from cluster.letters.kinds import NO_ID, Request
 from cluster.process.device_line import now
@@ -133,7 +133,7 @@ def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wa
             raise Waiting("a co-signer that is no node must sign too: use `assent psbt export`")
         raw = view.final.tx
     found.book.take([Seen.read(raw)])
-    found.payments.move(begun.number, State.SIGNED)
+    found.payments.move(begun.number, State.SIGNED, NEVER_SENT)
     return verdicts
 
 

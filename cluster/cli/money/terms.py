@@ -13,7 +13,7 @@ from policy.profile.wording import sats
 from taproot import CHANGE, Payment, WalletPath, least_sats
 from taproot.choose import Terms
 
-__all__ = ["check_dust", "rate_of", "terms_of"]
+__all__ = ["check_dust", "parse_rate", "rate_of", "terms_of"]
 
 _LEAST_RATE = 1_000
 """Sat/kvB: what every node relays, and ready policies demand."""
@@ -47,14 +47,19 @@ def terms_of(found: Purse, rate_kvb: int, leaf: str = "", *, offline: bool = Fal
     return Terms(public, rate_kvb, WalletPath(CHANGE, found.next_change()), named, locktime)
 
 
+def parse_rate(fee: str) -> int:
+    """Parse the value of --fee into sat/kvB; UsageError."""
+    try:
+        return RATE.parse(fee)
+    except NotAQuantity as wrong:
+        raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
+
+
 def rate_of(found: Purse, fee: str, within: int) -> int:
     """Return the fee rate (sat/kvB) that was given, or one from the newest blocks; never one that peers would drop."""
     least = found.least_rate_kvb()
     if fee:
-        try:
-            rate = RATE.parse(fee)
-        except NotAQuantity as wrong:
-            raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
+        rate = parse_rate(fee)
         if rate < least:
             raise _too_low(found, least)
         return rate
