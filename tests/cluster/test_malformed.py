@@ -363,6 +363,7 @@ def for_a_while(check: Callable[[bytes], None], good: tuple[bytes, ...]) -> int:
     return tries
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DOORS)
 def test_a_reader_answers_malformed_bytes_with_its_own_error(
     name: str, monkeypatch: pytest.MonkeyPatch
@@ -390,6 +391,7 @@ def test_a_reader_answers_malformed_bytes_with_its_own_error(
     assert refused > tries / 4
 
 
+@pytest.mark.slow
 def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
     """From a member, so past CURVE; in the end an honest letter still comes through."""
     server, member = bytes([1]) * 32, bytes([2]) * 32

@@ -123,6 +123,7 @@ def notes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Notes]:
         sys.settrace(before)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme: str) -> None:
     world = World(2 if scheme == "frost" else 3, 3)

@@ -79,6 +79,7 @@ def counter(home, monkeypatch, capsys):
 RENT = Draw(MINER, 5_000, 6)
 
 
+@pytest.mark.slow
 def test_a_payment_from_a_phone_is_made_once(counter):
     first = counter(RENT)
     assert len(counter(Look()).history) == 3, "a draft is no payment"

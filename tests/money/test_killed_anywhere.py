@@ -15,6 +15,8 @@ from cluster.cli.commands import run
 from cluster.holdings.book import Book
 from taproot import Network, address_to_script
 
+pytestmark = pytest.mark.slow
+
 PAID = address_to_script(MINER, Network.REGTEST)
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB")
 STEPS = 16

@@ -81,6 +81,7 @@ def test_each_note_is_still_there_to_be_explained() -> None:
     assert seen == set(NOTES)
 
 
+@pytest.mark.slow
 def test_the_command_says_so_too(capsys: pytest.CaptureFixture[str]) -> None:
     """`assent policy test` and `assent policy lint`, as a person gives them."""
     files = [str(CONFIGS / f"{name}.yaml") for name in NAMES]
@@ -100,6 +101,7 @@ def surveyed(roles: tuple[str, ...]) -> Survey:
     return survey(profiles, threshold=threshold(roles), now_ms=NOW_MS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("roles", [PERSONAL, ENTERPRISE], ids=["personal", "enterprise"])
 def test_a_set_has_nothing_to_mend(roles: tuple[str, ...]) -> None:
     found: tuple[Remark, ...] = lint_set({role: shipped(file_of(role)) for role in roles}, surveyed(roles))
@@ -181,6 +183,7 @@ def test_the_worst_day_with_a_device_stolen(roles: tuple[str, ...], most: dict[t
     assert found == most
 
 
+@pytest.mark.slow
 def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]) -> None:
     text = (CONFIGS.parent / "docs" / "the-long-way.md").read_text(encoding="utf-8")
     command, _, block = text.split("assent policy who-can ")[1].split("```")[:3]

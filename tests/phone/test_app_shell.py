@@ -17,6 +17,8 @@ from cluster.cli.phone.page_files import page_folder
 from cluster.errors import ConfigError
 from phone.build.shell import SHELL, carried
 
+pytestmark = pytest.mark.slow
+
 KEYSTORE = Path(__file__).with_name("keystore.js").read_text(encoding="utf-8")
 
 

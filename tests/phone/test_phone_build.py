@@ -46,6 +46,7 @@ def test_an_archive_is_unpacked_into_its_folder_alone(tmp_path: Path, outside: s
     assert not (tmp_path / "beside").exists()
 
 
+@pytest.mark.slow
 def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
     page = tmp_path / "page"
     page.mkdir()
@@ -60,6 +61,7 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
         wheel(page, tmp_path / "dist")
 
 
+@pytest.mark.slow
 def test_a_wheel_is_built_without_the_page_too(tmp_path: Path) -> None:
     with zipfile.ZipFile(_built("wheel", ROOT, tmp_path)) as made:
         assert not [name for name in made.namelist() if name.startswith("cluster/shipped/phone")]

@@ -74,6 +74,7 @@ def pocket():
     return Pocket()
 
 
+@pytest.mark.slow
 def test_a_scanned_answer_outlasts_a_lock_and_a_silent_line(pocket):
     shown = series(pocket.world.visit(pocket.export()), "ur", 11)
     for step in range(shown.count):

@@ -45,6 +45,7 @@ def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
         assert outcome.faults.total() >= FAULTS
 
 
+@pytest.mark.slow
 def test_a_seed_is_the_same_bytes_every_time() -> None:
     first = unbroken(3).digest
     assert unbroken(4).digest != first
@@ -106,6 +107,7 @@ def test_seeds_lose_everything_that_can_be_lost() -> None:
     assert sum(outcome.by_leaf for outcome in outcomes) > 1
 
 
+@pytest.mark.slow
 def test_liars_are_seen_by_name() -> None:
     """What the audit says of an evil node is not thrown away unseen."""
     seen = {f.party for seed in range(1, 12) for _, f in unbroken(seed).report.findings}

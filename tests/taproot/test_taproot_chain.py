@@ -52,6 +52,7 @@ def spend(coins: list[Coin], version: int, sighash_type: int | None) -> FinalTra
     return finalise(psbt, WALLET, SIGNER.sign(tasks))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "sighash_type"), [(0, None), (2, None), (0, 1), (2, 0)])
 def test_a_key_path_spend_is_mined(chain: RegtestChain, version: int, sighash_type: int | None) -> None:
     coins = [fund(chain, WalletPath(branch, version)) for branch in (0, 1)]

@@ -40,6 +40,8 @@ from cluster.settings.files import profile_of_texts
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
+pytestmark = pytest.mark.slow
+
 COORD, EVIL = TestIdentity("coord"), TestIdentity("node0")
 HOUR_MS = 3_600_000
 POLICY = """\

@@ -24,6 +24,8 @@ from cluster.records.clocks import BootKept, RecoveredKept
 from cluster.records.journal import FinalKept, RequestKept, note, read
 from cluster.storage.reading import read_chain
 
+pytestmark = pytest.mark.slow
+
 COORD = TestIdentity("coord")
 SEED, LOST_IN_TURN = 3, 11
 OPEN_WHEN_LOST = (12, 24)

@@ -17,6 +17,8 @@ from cluster.cli.commands import run
 from cluster.letters.kinds import Final, Kind, OrderEntry, SignedLetter
 from cluster.roster.file import write_roster_file
 
+pytestmark = pytest.mark.slow
+
 Found = Mapping[str, object]
 
 

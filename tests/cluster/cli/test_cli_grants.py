@@ -142,6 +142,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert [one.grant.id.hex() for one in home.world.watch.judges["node0"].grants.all] == [made["id"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "value", "why"),
     [
@@ -180,6 +181,7 @@ AT_CLIENT = ("--datadir", "client")
 INTEND = ("intent", "make", "--to", TO, "--amount", "40_000sat", "--max-fee", "500sat", "--out", "i.txt")
 
 
+@pytest.mark.slow
 def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     capsys.readouterr()
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS, "--json"]) == 0
@@ -210,6 +212,7 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     assert read_intent(body.intent, home.world.roster.cluster_id).id.hex() == made["id"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "why"),
     [

@@ -9,6 +9,8 @@ from cluster.cli.verdicts import Verdicts
 from cluster.devices.client_views import NodeView
 from cluster.letters.kinds import Decision, Verdict
 
+pytestmark = pytest.mark.slow
+
 ASKED = {
     ("policy-ask-people", "policy-ask-distinct"): "waits for people of the roster (policy-ask-people, ",
     ("policy-ask",): "asks its owner (policy-ask)",

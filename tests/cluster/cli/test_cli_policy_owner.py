@@ -249,6 +249,7 @@ def test_bad_input_is_one_line(
 # At a node that runs.
 
 
+@pytest.mark.slow
 def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     big = signed(home, "big", 90_000)
     capsys.readouterr()
@@ -276,6 +277,7 @@ def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.
         assert "no request of id" in fault(capsys)
 
 
+@pytest.mark.slow
 def test_an_ended_request_is_known_by_its_tags(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     small = signed(home, "small")
     capsys.readouterr()
@@ -284,6 +286,7 @@ def test_an_ended_request_is_known_by_its_tags(home: Home, capsys: pytest.Captur
         assert "it is final and only its tags are kept: policy-tier" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_budgets_left_are_bars_with_numbers(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     signed(home, "small")
     capsys.readouterr()
@@ -321,6 +324,7 @@ def test_a_bar_is_full_only_when_all_is_left_and_empty_only_when_nothing_is() ->
     assert bar(0, 100).count("#") == bar(0, 0).count("#") == 0
 
 
+@pytest.mark.slow
 def test_the_past_is_tried_on_a_draft_by_a_node_that_runs_and_by_one_that_rests(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -350,6 +354,7 @@ def test_the_policy_in_force_is_told_in_prose(home: Home, capsys: pytest.Capture
     assert "1. `friends`: Pays up to 60_000sat" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_draft_goes_into_the_shadow_with_a_proof_and_its_report_is_read(
     home: Home, capsys: pytest.CaptureFixture[str]
 ) -> None:

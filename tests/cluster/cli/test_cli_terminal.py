@@ -21,6 +21,8 @@ from cluster.cli.output import words_table
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
+pytestmark = pytest.mark.slow
+
 INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-memory", "19"]
 POLICY = ["policy", "set", str(Path(__file__).parents[3] / "configs" / "home.yaml"), "--datadir", "home"]
 

@@ -42,6 +42,7 @@ def seen(psbt: bytes, *known: Wallet) -> PsbtFacts:
     return _inspected(psbt, Network.REGTEST, known)
 
 
+@pytest.mark.slow
 def test_a_psbt_is_shown_in_the_eyes_of_the_wallet_whose_coins_it_spends(wallet: Wallet) -> None:
     psbt = strip(payment(wallet))
     other = World(2, 3).make_wallet()

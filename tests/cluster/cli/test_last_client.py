@@ -11,6 +11,8 @@ from cluster.process.party import opened, unseal_seed
 from cluster.roster.public_part import read_public_part
 from cluster.storage.datadir import DataDir
 
+pytestmark = pytest.mark.slow
+
 PARTIES = {
     "home": ("node",),
     "phone": ("node",),

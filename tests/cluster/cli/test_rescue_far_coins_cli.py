@@ -23,6 +23,8 @@ from cluster.records.journal import (
 from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
+pytestmark = pytest.mark.slow
+
 POLICY = """\
 schema: 1
 name: granted

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from worlds.spends import STRANGER
 from worlds.world import World
 
@@ -9,6 +10,8 @@ from cluster.devices.client_views import ENDED
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+pytestmark = pytest.mark.slow
 
 
 def paid(wallet: Wallet, label: str, change: int) -> bytes:

@@ -81,6 +81,7 @@ def test_a_yes_of_before_a_freeze_no_longer_counts(*, restarted: bool) -> None:
     assert company.signed()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [False, True])
 def test_a_yes_of_before_a_freeze_that_was_held_back_until_after_it_does_not_count(
     *, restarted: bool
@@ -201,6 +202,7 @@ def test_an_expired_request_cannot_be_answered() -> None:
 # The network and restarts.
 
 
+@pytest.mark.slow
 def test_letters_may_be_lost_and_come_twice() -> None:
     company = Company()
     company.world.random.seed(2)  # the same weather, whatever was said before
@@ -351,6 +353,7 @@ def test_a_true_word_by_way_of_a_liar_counts() -> None:
 OTHER = b"\x07" * 32
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "code"),
     [

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from worlds.changing import WITH_PEOPLE, ChangingWorld
@@ -14,6 +15,8 @@ from worlds.world import Crash
 
 from cluster.node.owner_words import Freeze, NothingToAnswer, Thaw
 from cluster.requests.drills import copy_digest
+
+pytestmark = pytest.mark.slow
 
 DEVICES = ("client", "ann", "bob")
 PEOPLE = DEVICES[1:]

@@ -192,6 +192,7 @@ def test_who_is_not_listened_to_waits_without_filling_memory(door: Open) -> None
         ]
 
 
+@pytest.mark.slow
 def test_a_thousand_that_only_stand_there_keep_nobody_out(door: Open) -> None:
     """Half of them silent from the first packet on, half behind a WebSocket's greeting."""
     greeting = (

@@ -30,6 +30,7 @@ def node(script, *words, given=None):
     return json.loads(subprocess.check_output(command, input=json.dumps(given), text=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("version", [11, 18, 27])
 def test_zbar_reads_the_pixels_at_three_sizes(form, version, tmp_path):

@@ -90,6 +90,7 @@ def a_history(book: Book, seed: int) -> int:
     return compared
 
 
+@pytest.mark.slow
 def test_random_histories_equal_a_recount(tmp_path: Path) -> None:
     compared = 0
     for seed in range(HISTORIES):

@@ -256,6 +256,7 @@ def changed(data: st.DataObject, body: Any) -> Any:
     return msgspec.msgpack.decode(data.draw(mutated(msgspec.msgpack.encode(body)).filter(decodes)))
 
 
+@pytest.mark.slow
 def test_every_kind_of_letter_is_on_the_stage(stage: Stage) -> None:
     assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND
 
@@ -290,6 +291,7 @@ def test_random_bytes(stage: Stage, data: st.DataObject) -> None:
     stage.hand(sender, addressee, data.draw(st.binary(max_size=600)))
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_letters(stage: Stage, data: st.DataObject) -> None:
     """Any real letter with anything changed, signed by its own sender with its own key."""
@@ -297,6 +299,7 @@ def test_mutated_letters(stage: Stage, data: st.DataObject) -> None:
     stage.hand(envelope.sender, envelope.addressee, data.draw(mutated(envelope.letter)))
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -> None:
     """Fresh, next in sequence, about something that exists: so the machines themselves are reached."""
@@ -314,6 +317,7 @@ def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -
     stage.hand(envelope.sender, envelope.addressee, letter)
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_mutated_letters_inside_letters(stage: Stage, data: st.DataObject) -> None:
     """What an evil client or member signs, and an evil coordinator passes on."""

@@ -37,6 +37,7 @@ def refuses(evil: EvilCoordinator, node: str, request: SignedLetter) -> bool:
     return (answer.body.decision, answer.body.codes) == (Decision.REFUSE, (NONCES_USED,))
 
 
+@pytest.mark.slow
 def test_the_same_file_with_another_note_is_refused_whatever_the_coordinator_says(
     cosigned: CosignedWorld,
 ) -> None:

@@ -11,6 +11,8 @@ from cluster.requests.subject import read_once
 from cluster.wallets.scheme import Signer
 from curve import SecretScalar
 
+pytestmark = pytest.mark.slow
+
 
 def nonce(number):
     return SecretScalar.from_bytes(number.to_bytes(32)).point().to_bytes() * 2

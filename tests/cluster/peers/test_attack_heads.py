@@ -93,6 +93,7 @@ def padded(evil: EvilCoordinator, height: int) -> SignedLetter:
     return mouth.say(Kind.HEARTBEAT, evil.mouth.public, body, expires_at_ms=world.now.wall_ms + 60_000)
 
 
+@pytest.mark.slow
 def test_a_node_that_fills_up_its_heartbeats_fills_no_disk() -> None:
     world, _ = made()
     world.run(ms=20_000)

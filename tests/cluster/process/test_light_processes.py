@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 EDGE = "cluster.cli.run, cluster.process.serving"
 NODE = f"{EDGE}_node, cluster.node.node, cluster.owner.node_desk, cluster.judge.policy_judge"
 COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.owner.coordinator_desk"

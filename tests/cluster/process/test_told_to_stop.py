@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 SERVES = """
 import atexit, os, signal, sys
 from pathlib import Path

@@ -10,6 +10,8 @@ from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
+pytestmark = pytest.mark.slow
+
 WIDE = FRIENDS.replace("limits:", "baseline: {max_inputs: 1_700, max_outputs: 3_200}\nlimits:").replace(
     "max: 5_000sat", "max: 1btc"
 )

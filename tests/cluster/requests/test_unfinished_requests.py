@@ -10,6 +10,8 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.node.node import Node
 from cluster.requests.shelf import HALFWAY_WINDOW_MS, Quota
 
+pytestmark = pytest.mark.slow
+
 YEAR_MS = 365 * 86_400_000
 FEW = Quota(halfway=3)
 

@@ -175,6 +175,7 @@ def test_a_request_that_a_web_server_finds_too_large_is_called_so() -> None:
             vss_client(double.url).put_objects([KeyValue("k", 0, bytes(2_000_000))])
 
 
+@pytest.mark.slow
 def test_a_large_write_has_more_time_than_a_small_one() -> None:
     """The server answers after a second and a half, which is what this many bytes may take beside the usual half."""
 
@@ -230,6 +231,7 @@ def flood(header: bytes) -> Callable[[socket.socket], None]:
     return answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "says"),
     [
@@ -288,6 +290,7 @@ _bytes = st.one_of(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 @settings(max_examples=120, suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
 @given(answer=_bytes)
 def test_no_answer_of_a_server_crashes_the_client(answer: bytes, shared: Said) -> None:

@@ -11,6 +11,8 @@ import pytest
 from worlds.evil_storm import held_bytes
 from worlds.lying_storm import LyingStorm
 
+pytestmark = pytest.mark.slow
+
 LETTERS = int(os.environ.get("ASSENT_STORM_LETTERS", "1000"))
 SCHEMES = ("frost", "musig2")
 LIARS = (("coord",), ("node2",), ("thief",), ("eva",), ("coord", "node2", "thief", "eva"))

@@ -16,6 +16,8 @@ from cluster.letters.codec import open_letter
 from cluster.records.journal import RequestKept, read
 from cluster.requests.subject import understand
 
+pytestmark = pytest.mark.slow
+
 LETTERS = int(os.environ.get("ASSENT_STORM_LETTERS", "4000"))
 PER_REQUEST_BYTES = 4_096
 """What is left of a request in memory once it has ended: an id, a code, a few numbers."""

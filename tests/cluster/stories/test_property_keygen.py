@@ -19,6 +19,8 @@ from cluster.node.owner_words import Answer, CopyShown
 from cluster.records.journal import ComplaintKept, KeygenSecond, WalletKept, read
 from cluster.roster.roster import digest
 
+pytestmark = pytest.mark.slow
+
 FIELDS = {
     Kind.KEYGEN_MESSAGE1: ("message",),
     Kind.KEYGEN_COORDINATOR1: ("message",),

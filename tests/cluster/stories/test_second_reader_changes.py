@@ -80,6 +80,7 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
     world.perform("ann", step)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("yes", [True, False])
 def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(yes: bool) -> None:
     """Its person was told that all was well, and no node had the no."""

@@ -75,6 +75,7 @@ def complaints(world: World) -> list[str]:
     return [entry.code for entry in entries if isinstance(entry, ComplaintKept)]
 
 
+@pytest.mark.slow
 def test_both_rounds_of_the_nodes_run_at_once(core: Outsiderly) -> None:
     """The outsider's nonces are known first, so ours live for milliseconds; then the PSBT waits as long as it must."""
     world, wallet = shared(core)
@@ -110,6 +111,7 @@ def test_half_of_its_nonces_are_none(core: Outsiderly) -> None:
         assert refused.value.code in {"cosigner-nonces", "musig2-fields"}
 
 
+@pytest.mark.slow
 def test_one_psbt_offers_any_quorums_and_the_best_that_can_signs(core: Outsiderly) -> None:
     """Nonces for several quorums of a tree, or for all of them, as Bitcoin Core gives them."""
     world, wallet = shared(core, 3, 5)
@@ -389,6 +391,7 @@ def test_no_second_session_replaces_the_one_that_went_out(core: Outsiderly) -> N
     assert world.run(lambda: view.final is not None)
 
 
+@pytest.mark.slow
 def test_sessions_that_one_coordinator_ordered_without_end_are_no_complaint_at_another(
     core: Outsiderly,
 ) -> None:
@@ -448,6 +451,7 @@ def test_an_outsider_does_not_count_as_an_approval(core: Outsiderly) -> None:
         world.restart(name)
 
 
+@pytest.mark.slow
 def test_a_plain_leaf_takes_its_signature_before_or_after(core: Outsiderly) -> None:
     """A signature needs no nonces: whoever signs a leaf with a key of its own may do so first, or last."""
     world = World(3, 2)

@@ -24,6 +24,8 @@ from cluster.records.journal import SignedKept, read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 
+pytestmark = pytest.mark.slow
+
 MOMENTS = ("before", "committed", "sent")
 DOWN_MS = 700
 

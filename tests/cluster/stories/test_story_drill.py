@@ -59,6 +59,7 @@ def entries(
 # That every share signs.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 3), (3, 5)])
 def test_every_node_shows_that_it_signs(t: int, n: int) -> None:
     world, wallet = made(t=t, n=n)

@@ -124,6 +124,7 @@ def complaints(world: World) -> list[ComplaintKept]:
     return [entry for entry in entries if isinstance(entry, ComplaintKept)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trick", NAMED, ids=lambda trick: trick.__name__)
 @pytest.mark.parametrize(("t", "n", "liars"), [(2, 3, ("node1",)), (3, 5, ("node0", "node4"))])
 def test_who_signed_a_lie_is_named_and_the_others_sign(
@@ -144,6 +145,7 @@ def test_who_signed_a_lie_is_named_and_the_others_sign(
             assert len(entry.evidence) == 2 * t + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trick", UNNAMED, ids=lambda trick: trick.__name__)
 @pytest.mark.parametrize(("t", "n", "liars"), [(2, 3, ("node1",)), (3, 5, ("node0", "node4"))])
 def test_who_only_obstructs_is_not_convicted_and_the_others_sign(

@@ -79,6 +79,7 @@ def relay(evil: EvilCoordinator, node: str, signed: SignedLetter) -> FreezeRecei
 # It stops everything, at once.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("who", ["a node", "a person"])
 def test_a_freeze_takes_every_standing_approval_back(who: str) -> None:
     world, wallet = made(ASKS)
@@ -408,6 +409,7 @@ def test_a_rescue_goes_through_with_the_owners_yes_while_everything_is_frozen() 
 # What people said before it.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("who", "restarted"), [("a node", False), ("a person", True), ("its owner", False), ("its owner", True)]
 )

@@ -20,6 +20,8 @@ from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt, check_own_descriptor
 
+pytestmark = pytest.mark.slow
+
 DAYS_30 = 4_320
 LEAVES = (
     LeafPlan("solo", "pk", (1,), 1, older=DAYS_30),

@@ -12,6 +12,8 @@ from worlds.world import World
 
 from cluster.records.journal import ComplaintKept, FinalKept, read
 
+pytestmark = pytest.mark.slow
+
 MINUTE = 60_000
 
 

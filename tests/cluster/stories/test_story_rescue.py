@@ -14,6 +14,7 @@ from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("frozen", [False, True], ids=["open", "frozen"])
 @pytest.mark.parametrize("gatherer", ["node0", "client"])
 def test_t_nodes_and_whoever_gathers_send_everything_to_the_rescue(gatherer: str, frozen: bool) -> None:
@@ -68,6 +69,7 @@ def word(world: RescueWorld, wallet: Wallet, psbt: bytes, asker: str) -> SignedL
     )  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asker", ["node0", "client"])
 def test_whoever_gathers_can_have_nothing_else_signed(asker: str) -> None:
     world, wallet = lost()

@@ -39,6 +39,8 @@ from cluster.records.heads import PeerDoubted
 from cluster.records.journal import ComplaintKept, read
 from cluster.wallets.wallet import Wallet
 
+pytestmark = pytest.mark.slow
+
 
 @dataclass
 class Prepared:

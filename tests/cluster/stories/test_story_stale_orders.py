@@ -25,6 +25,8 @@ from cluster.requests.subject import Subject
 from curve import tagged_hash
 from policy.judging.tags import QUORUM_POLICY
 
+pytestmark = pytest.mark.slow
+
 LIFE_MS = 24 * 3_600_000
 
 

@@ -125,6 +125,7 @@ def test_a_senseless_charter_is_refused(
         check_charter(made, world.roster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("origin", "fits"), [("", True), ("/48h/1h/0h/2h", False), ("/2147483647h" * 16, False)]
 )
