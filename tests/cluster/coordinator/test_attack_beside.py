@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -48,6 +49,7 @@ from cluster.records.journal import read
 from cluster.requests.drills import copy_digest
 from cluster.requests.shelf import most_sessions
 from cluster.requests.subject import Subject
+from cluster.storage.datadir import DataDir
 from cluster.transport import NodeEndpoint
 from cluster.transport.dialer import LinkState
 from cluster.wallets.scheme_table import SCHEMES
@@ -520,7 +522,7 @@ def test_a_word_on_a_change_that_the_evil_one_keeps_reaches_its_node(who: str, y
 
 @pytest.mark.parametrize("ms", [0, 300])
 def test_a_command_looks_at_an_honest_one_that_is_farther_away(
-    ms: int, monkeypatch: pytest.MonkeyPatch
+    ms: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Its line stands a moment after the evil one has said that nothing is open."""
     world = company()
@@ -531,6 +533,8 @@ def test_a_command_looks_at_an_honest_one_that_is_farther_away(
     world.hook = empty(world)
     world.restart("ann")
     line = Line(world, "ann")
+    line.place = DataDir(tmp_path, "regtest")
+    line.place.path.mkdir(mode=0o700)
     line.far(world.seats["other"].identity.public, ms)
     found = people._find(CALL, line, view.subject.request_id.hex())
     assert found.subject.request_id == view.subject.request_id
