@@ -5,7 +5,7 @@ from __future__ import annotations
 PASSING = {
     *("wait_ms", "more_in_ms", "all_in_ms", "announced_until_ms", "heard_s", "clock_off_ms"),
     *("records", "record_head"),
-    *("lines", "missing"),
+    *("lines", "missing", "provider_error"),
 }
 """Times that pass, chains that grow with each start, and sentences, which say how much time is left."""
 

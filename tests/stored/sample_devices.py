@@ -14,10 +14,12 @@ from e2e.terminals import Person
 from stored.stored_devices import ONLINE, DeviceCluster, devices_in
 from worlds.lnd import until
 from worlds.ports import free_port
+from worlds.provider import Provider
+from worlds.swaps import invoice
 
 from cluster.errors import Waiting
 
-COMMANDS = ("balance", "coins", "history", "labels", "wallets", "descriptor")
+COMMANDS = ("balance", "coins", "history", "labels", "wallets", "descriptor", "swap list")
 """Their answers are stored, and must stay the same."""
 
 
@@ -27,7 +29,7 @@ def make_devices(root: Path, port: int) -> dict[str, Any]:
         owners = Devices(root, port=port)
         try:
             address = _set_up(owners)
-            facts = _use(devices_in(root))
+            facts = _use(devices_in(root), provider_port=port + 1)
         finally:
             owners.close()
     for config in root.rglob("config.yaml"):
@@ -55,8 +57,8 @@ def _set_up(owners: Devices) -> str:
     return address
 
 
-def _use(devices: DeviceCluster) -> dict[str, Any]:
-    """Make three mined payments with labels, and leave a payment and a policy change waiting."""
+def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
+    """Make three mined payments with labels, and leave a swap offer, a payment and a policy change waiting."""
     chain_port = free_port()
     with (devices.root / "chain.log").open("ab") as log:
         chain = devices._opened(devices.words("home", "regtest", "--port", str(chain_port)), log)
@@ -68,6 +70,7 @@ def _use(devices: DeviceCluster) -> dict[str, Any]:
                 "txid"
             ]
             devices.told("home", "label", txid, f"bread, {sats}")
+        _take_a_swap_offer(devices, provider_port)
         words = ("pay", FRIEND, "2000000sat", "--fee", "2sat/vB", "--wait", "1s")
         unsigned = devices.run("home", *words, passphrase=True)
         assert unsigned.code == Waiting.exit_code, unsigned
@@ -80,10 +83,25 @@ def _use(devices: DeviceCluster) -> dict[str, Any]:
             "chain_port": chain_port,
             "received": received,
             "allowed": allowed.facts,
-            "said": {command: devices.told("home", command) for command in COMMANDS},
+            "said": {command: devices.told("home", *command.split()) for command in COMMANDS},
             "pending": {name: devices.told(name, "pending") for name in ONLINE},
             "budgets": {name: devices.told(name, "policy", "show", "--budgets") for name in ONLINE},
         }
     finally:
         chain.send_signal(signal.SIGINT)
         chain.wait()
+
+
+def _take_a_swap_offer(devices: DeviceCluster, port: int) -> None:
+    """The wallet stores the provider's address and asks there again, so the port must be one that no test uses."""
+
+    class ProviderAtPort(Provider):
+        def server_bind(self) -> None:
+            self.server_address = ("127.0.0.1", port)
+            super().server_bind()
+
+    height = devices.told("home", "balance")["height"]
+    with ProviderAtPort(lambda: height) as provider:
+        text = invoice(int(time.time()), expiry=86_400)
+        devices.told("home", "swap", "offer", text, "--provider", provider.url)
+        devices.told("home", "swap", "list")

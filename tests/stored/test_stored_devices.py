@@ -43,7 +43,7 @@ def changed_answers(devices, facts, ignored=()):
         for command, said in facts["said"].items()
         for difference in differences(
             {name: value for name, value in said.items() if name not in ignored},
-            devices.told("home", command),
+            devices.told("home", *command.split()),
             command,
         )
     ]

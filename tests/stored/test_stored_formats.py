@@ -9,7 +9,8 @@ from stored.formats import formats, schemas_in, shape_of
 
 RULE = (
     f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "
-    "run `make sample`, and add the release to docs/compatibility.md"
+    "run `make sample`, and add the release to docs/compatibility.md; "
+    f"if {VERSION} is not released yet, run `make sample REPLACE=1` instead"
 )
 
 
