@@ -108,6 +108,7 @@ def test_a_set_has_nothing_to_mend(roles: tuple[str, ...]) -> None:
     assert found == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("roles", [PERSONAL, ENTERPRISE], ids=["personal", "enterprise"])
 def test_nothing_goes_to_a_stranger_but_by_the_yes_of_two_owners(roles: tuple[str, ...]) -> None:
     found = surveyed(roles)

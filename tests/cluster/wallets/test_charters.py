@@ -222,6 +222,7 @@ def test_a_leaf_in_other_words(text: str, what: str) -> None:
         parts(text)
 
 
+@pytest.mark.slow
 @given(st.text(max_size=60))
 def test_any_text_is_a_leaf_or_a_usage_error(text: str) -> None:
     for leaf in (text, f"a={text}", f"a=and_v(v:pk(home),older({text}))", f"a=and_v(v:pk({text}),after(9))"):
