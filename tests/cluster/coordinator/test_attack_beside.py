@@ -423,8 +423,10 @@ def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
 class Line(PersonLine):
     """A person's lines to the coordinators of a world."""
 
-    def __init__(self, world: World, name: str) -> None:
+    def __init__(self, world: World, name: str, datadir: Path) -> None:
         self._world, self._name = world, name
+        self.place = DataDir(datadir, "regtest")
+        self.place.path.mkdir(mode=0o700)
         self.person = self._machine = world.person(name)
         self._entries = {entry.identity: entry for entry in world.roster.coordinators}
         self._endpoints = dict.fromkeys(self._entries, Connected())
@@ -486,7 +488,7 @@ def silent(world: World) -> Callable[[Envelope], list[Envelope]]:
 @pytest.mark.slow
 @pytest.mark.parametrize("hides", [empty, silent])
 def test_a_command_looks_at_every_coordinator(
-    hides: Callable[[World], Hook], monkeypatch: pytest.MonkeyPatch
+    hides: Callable[[World], Hook], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     world = company()
     for module in (people, person_changes, client_line):
@@ -498,10 +500,10 @@ def test_a_command_looks_at_every_coordinator(
     [pending] = world.node("node0").policies.own.pending.values()
     world.hook = hides(world)
     world.restart("ann")
-    found = people._find(CALL, Line(world, "ann"), view.subject.request_id.hex())
+    found = people._find(CALL, Line(world, "ann", tmp_path), view.subject.request_id.hex())
     assert found.subject.request_id == view.subject.request_id
     world.restart("ann")
-    change = person_changes._find_listed(CALL, Line(world, "ann"), pending.terms.id.hex())
+    change = person_changes._find_listed(CALL, Line(world, "ann", tmp_path), pending.terms.id.hex())
     assert change.terms.id == pending.terms.id
 
 
@@ -532,9 +534,7 @@ def test_a_command_looks_at_an_honest_one_that_is_farther_away(
     ask_both(world, view)
     world.hook = empty(world)
     world.restart("ann")
-    line = Line(world, "ann")
-    line.place = DataDir(tmp_path, "regtest")
-    line.place.path.mkdir(mode=0o700)
+    line = Line(world, "ann", tmp_path)
     line.far(world.seats["other"].identity.public, ms)
     found = people._find(CALL, line, view.subject.request_id.hex())
     assert found.subject.request_id == view.subject.request_id
