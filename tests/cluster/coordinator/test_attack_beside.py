@@ -426,7 +426,7 @@ class Line(PersonLine):
     def __init__(self, world: World, name: str, datadir: Path) -> None:
         self._world, self._name = world, name
         self.place = DataDir(datadir, "regtest")
-        self.place.path.mkdir(mode=0o700)
+        self.place.path.mkdir(mode=0o700, exist_ok=True)
         self.person = self._machine = world.person(name)
         self._entries = {entry.identity: entry for entry in world.roster.coordinators}
         self._endpoints = dict.fromkeys(self._entries, Connected())
