@@ -6,6 +6,7 @@ kernel decides what is valid. Nothing here decides; nothing here is used on a re
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
@@ -75,13 +76,20 @@ class RegtestChain:
         txids = [self.txid(transaction) for transaction in transactions]
         coinbase = _coinbase(height, script, _witness_commitment(transactions))
         root = _merkle_root([_double_sha256(_without_witness(coinbase)), *txids])
-        header = _mined_header(self.tip, root, self._begun_s + height * _SPACING)
+        header = _mined_header(self.tip, root, self._time_s(height))
         block = header + _compact_size(1 + len(transactions)) + coinbase + b"".join(transactions)
         self._submit(block)
         block_hash = _double_sha256(header)
         if self.tip != block_hash:
             raise ChainError(f"Bitcoin's rules refuse block {height}: {self._verdict()}")
         return block_hash
+
+    def _time_s(self, height: int) -> int:
+        """Ten minutes after the block before, until the chain reaches the present: Core refuses future blocks."""
+        planned_s, now_s = self._begun_s + height * _SPACING, int(time.time())
+        if planned_s <= now_s:
+            return planned_s
+        return max(now_s, int.from_bytes(self.header(height - 1)[68:72], "little") + 1)
 
     def mine_empty(self, count: int, *, script: bytes = b"\x51") -> None:
         """Mine a number of blocks without transactions."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -101,3 +102,10 @@ def test_a_chain_survives_its_process_and_garbage(tmp_path: Path) -> None:
         assert chain.height == 3
     with RegtestChain(tmp_path / "a" / "b") as again:
         assert (again.height, again.tip) == (3, tip)
+
+
+def test_a_chain_that_has_reached_the_present_goes_on(tmp_path):
+    """As at the third start of `assent regtest` in one day."""
+    with RegtestChain(tmp_path, int(time.time()) - 3_600) as chain:
+        chain.mine_empty(30)
+        assert chain.height == 30
