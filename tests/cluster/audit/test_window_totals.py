@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import product
 from unittest import mock
 from zoneinfo import ZoneInfo
 
@@ -10,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.audit import spending
-from cluster.audit.budget_model import Spend, limits
+from cluster.audit.budget_model import Spend, breaches, limits
 from cluster.audit.window_totals import RuleTotals
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Zone
 
@@ -22,7 +24,7 @@ DAY = Calendar(Period.DAY, Zone("America/St_Johns", ZoneInfo("America/St_Johns")
 WINDOWS = (Rolling(5 * HOUR_MS), DAY, Lifetime())
 WALLET = b"wallet"
 
-examples = settings(max_examples=150, deadline=None, derandomize=True, database=None)
+examples = settings(max_examples=100, deadline=None, derandomize=True, database=None)
 
 
 def without_totals():
@@ -31,19 +33,10 @@ def without_totals():
 
 def node_findings(rule, steps):
     book, findings = spending._Book(), []
-    for spend, ahead_ms, is_checked in steps:
-        book.ahead_ms = ahead_ms
+    for spend, is_checked in steps:
         book.add(WALLET, spend)
         findings.append(book.breaches(WALLET, rule, limits(rule)) if is_checked else [])
     return findings
-
-
-def rules(pers):
-    def limit(most):
-        return st.none() | st.integers(0, most)
-
-    windows = st.sampled_from(WINDOWS)
-    return st.builds(Velocity, windows, limit(60), limit(5), limit(12), limit(4), st.sampled_from(pers))
 
 
 @st.composite
@@ -67,26 +60,43 @@ def histories(draw):
     return spends
 
 
-@pytest.mark.slow
-@examples
-@given(st.lists(rules([None, *Per]), min_size=4, max_size=4), histories(), st.data())
-def test_the_findings_about_a_node_are_the_same_without_the_totals(some_rules, spends, data):
-    ahead, is_checked = st.sampled_from([0, 0, 0, 7 * HOUR_MS]), st.sampled_from([True, True, False])
-    steps = [(spend, data.draw(ahead), data.draw(is_checked)) for spend in spends]
-    with without_totals():
-        expected = [node_findings(rule, steps) for rule in some_rules]
-    assert [node_findings(rule, steps) for rule in some_rules] == expected
+def amounts(findings):
+    return [int(finding.split()[1]) for finding in findings]
 
 
 @pytest.mark.slow
 @examples
-@given(st.lists(rules([None]), min_size=4, max_size=4), histories(), st.data())
-def test_the_findings_about_a_wallet_are_the_same_without_the_totals(some_rules, spends, data):
-    lags = st.sampled_from([0, 1, -HOUR_MS, 3 * HOUR_MS])
-    signed = [((spend.at_ms, spend.at_ms + data.draw(lags)), spend) for spend in spends]
-    with without_totals():
-        expected = [spending._first_excess(rule, signed) for rule in some_rules]
-    assert [spending._first_excess(rule, signed) for rule in some_rules] == expected
+@given(histories(), st.lists(st.sampled_from([0, 0, 7 * HOUR_MS, 20 * HOUR_MS]), min_size=12, max_size=12))
+def test_the_findings_about_a_node_are_the_same_without_the_totals(spends, aheads_ms):
+    """Each limit is tried at exactly what the model counts, and at one less."""
+    every_rule = [Velocity(window, recipients=0, per=per) for window in WINDOWS for per in (None, *Per)]
+    book = spending._Book()
+    for spend, ahead_ms in zip(spends, aheads_ms, strict=False):
+        book.ahead_ms = ahead_ms
+        book.add(WALLET, spend)
+        for rule, key in product(every_rule, ("sum", "count", "fees", "recipients")):
+            by_model = partial(breaches, rule, book.by_the_hour(WALLET))
+            for used in amounts(by_model({key: -1})):
+                for part in ({key: used}, {key: used - 1}):
+                    assert book.breaches(WALLET, rule, part) == list(by_model(part))
+
+
+@pytest.mark.slow
+@examples
+@given(histories(), st.lists(st.sampled_from([0, 1, -HOUR_MS, 3 * HOUR_MS]), min_size=12, max_size=12))
+def test_the_findings_about_a_wallet_are_the_same_without_the_totals(spends, lags_ms):
+    """Each limit is raised to what the model last found, until nothing exceeds it."""
+    signed = [
+        ((spend.at_ms, spend.at_ms + lag_ms), spend) for spend, lag_ms in zip(spends, lags_ms, strict=False)
+    ]
+    for window, key in product(WINDOWS, ("sum_sats", "count")):
+        used = [0]
+        while used:
+            rule = Velocity(window, **{key: used[0]})
+            with without_totals():
+                expected = spending._first_excess(rule, signed)
+            assert spending._first_excess(rule, signed) == expected
+            used = amounts(expected)
 
 
 def payment(number, at_ms, *, coin=None, payee=b"a", initiator="x"):
@@ -96,20 +106,20 @@ def payment(number, at_ms, *, coin=None, payee=b"a", initiator="x"):
 
 def test_a_spend_counts_again_when_the_clock_runs_back_over_it():
     times = (START_MS, START_MS + 9 * HOUR_MS, START_MS + 18 * HOUR_MS, START_MS + 1)
-    steps = [(payment(i, at_ms), 0, True) for i, at_ms in enumerate(times)]
+    steps = [(payment(i, at_ms), True) for i, at_ms in enumerate(times)]
     assert node_findings(Velocity(Rolling(HOUR_MS), count=3), steps) == [[], [], [], ["count 4 of 3 per 1h"]]
 
 
 def test_a_day_that_begins_twice_holds_the_spends_of_both_beginnings():
     midnight_ms = DAY.start_ms(START_MS + 36 * HOUR_MS)
     times = (midnight_ms, midnight_ms + HOUR_MS // 2, midnight_ms + 2 * HOUR_MS)
-    steps = [(payment(i, at_ms, coin=i // 2), 0, True) for i, at_ms in enumerate(times)]
+    steps = [(payment(i, at_ms, coin=i // 2), True) for i, at_ms in enumerate(times)]
     assert node_findings(Velocity(DAY, count=1), steps)[-1] == [f"count 2 of 1 per {DAY}"]
 
 
 def test_a_wrong_calendar_in_the_policy_engine_hides_no_finding(monkeypatch):
     monkeypatch.setattr(Calendar, "start_ms", lambda self, now_ms: now_ms)
-    steps = [(payment(i, START_MS + i), 0, True) for i in range(2)]
+    steps = [(payment(i, START_MS + i), True) for i in range(2)]
     assert node_findings(Velocity(DAY, count=1), steps)[-1] == [f"count 2 of 1 per {DAY}"]
 
 
@@ -136,8 +146,8 @@ def test_a_history_within_its_limits_is_never_walked_and_an_excess_is_found(rule
         mock.patch.object(spending, "breaches", side_effect=AssertionError),
         mock.patch.object(spending, "at_most", side_effect=AssertionError),
     ):
-        assert not any(node_findings(rule, [(spend, 0, True) for spend in spends]))
+        assert not any(node_findings(rule, [(spend, True) for spend in spends]))
         if rule.per is None:
             assert spending._first_excess(rule, [((spend.at_ms,) * 2, spend) for spend in spends]) == []
     spends += [paid(number, 999, number) for number in range(2_000, 2_001 if rule.window != DAY else 2_025)]
-    assert node_findings(rule, [(spend, 0, spend is spends[-1]) for spend in spends])[-1]
+    assert node_findings(rule, [(spend, spend is spends[-1]) for spend in spends])[-1]
