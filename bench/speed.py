@@ -216,7 +216,7 @@ def demo(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
         tree.run("demo", "--dir", Path(tempfile.mkdtemp(dir=folder), "cluster")).check_returncode()
 
     sides = [partial(children_cpu_ms, partial(run, tree)) for tree in trees]
-    yield compare("assent demo, all its processes", 0.75, sides, turns=2, warm_up=0)
+    yield compare("assent demo, all its processes", 0.75, sides, turns=3, warm_up=0)
 
 
 ROWS = {"block": block, "filters": filters, "audit": audit, "pay": pay, "demo": demo}

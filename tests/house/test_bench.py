@@ -7,7 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from bench import musig
+from bench import musig, speed
+from bench.__main__ import tables_of
 from bench.crypto import QUORUMS, Rivals, deal
 from bench.machines import TimedWorld, sign, spend
 from bench.measure import interleaved, percentile
@@ -70,3 +71,21 @@ def test_a_cluster_in_memory_is_charged_machine_by_machine() -> None:
     sign(world, wallet, spend(wallet, inputs=2, number=7))
     assert set(world.spent_ms) == {"client", "coord", "node0", "node1", "node2"}
     assert all(ms > 0 for ms in world.spent_ms.values())
+
+
+def test_a_ratio_is_the_median_of_the_turns_and_is_held_against_its_limit() -> None:
+    def row(bar: float) -> tuple[object, ...]:
+        baseline, today = iter([1.0, 10.0, 20.0, 40.0]), iter([99.0, 5.0, 8.0, 36.0])
+        return speed.compare("work", bar, [lambda: next(baseline), lambda: next(today)], turns=3)
+
+    assert row(0.5) == ("work", 20.0, 8.0, "0.500", 0.5, "met")
+    assert row(0.49)[-1] == "MISSED"
+
+
+@pytest.mark.parametrize(
+    ("part", "error"),
+    [("sped", "no such part"), ("speed:pay,blok", "no such row: blok"), ("flood:x", "cannot")],
+)
+def test_an_unknown_part_or_row_is_refused_before_anything_is_measured(part: str, error: str) -> None:
+    with pytest.raises(ValueError, match=error):
+        tables_of(part)
