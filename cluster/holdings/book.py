@@ -50,11 +50,15 @@ CREATE TEMP VIEW dead AS WITH RECURSIVE dead (txid) AS (
 
 _LOOSE = """
 CREATE TEMP VIEW loose AS WITH RECURSIVE loose (txid) AS (
-    SELECT txid FROM tx WHERE height IS NULL AND fee IS NULL
+    SELECT txid FROM tx WHERE height IS NULL AND (fee IS NULL
+        OR EXISTS (SELECT 1 FROM spend s WHERE s.by = tx.txid AND s.txid NOT IN (SELECT txid FROM tx)))
     UNION SELECT t.txid FROM loose l JOIN spend s ON s.txid = l.txid JOIN tx t ON t.txid = s.by WHERE t.height IS NULL)
     SELECT txid FROM loose;
 """
-"""What others sent and no block has (any more), and all that hangs on it: they can still take it back."""
+"""What others sent and no block has (any more), and all that hangs on it: they can still take it back.
+
+Also our own transactions whose coin is gone, such as the reward of a block that is no longer in the chain.
+"""
 
 _REMEMBERED = 2_016
 """So many blocks back a reorganisation is followed; a deeper one reads all anew."""
