@@ -155,9 +155,15 @@ class Core(Server):
         return tip
 
     def warnings(self) -> Sequence[str]:
-        """Say if the node has no filter index."""
-        tip = self._heads.height
-        return [f"{self.where} {_NO_INDEX}"] if self._fetch_filters(range(tip, tip + 1)) == [_UNKNOWN] else []
+        """Say if the node has no filter index, or is pruned."""
+        tip, warnings = self._heads.height, []
+        if self._fetch_filters(range(tip, tip + 1)) == [_UNKNOWN]:
+            warnings.append(f"{self.where} {_NO_INDEX}")
+        if self.stored_from:
+            warnings.append(
+                f"{self.where} is pruned: before block {self.stored_from} it knows only unspent coins"
+            )
+        return warnings
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         hashes = self._ask_all("getblockhash", [[height] for height in range(first, first + count)])

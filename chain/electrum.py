@@ -38,9 +38,9 @@ class Electrum(Server):
         try:
             # Without a greeting ElectrumX 2 answers nothing.
             self._session.ask([("server.version", ["assent", ["1.4", "1.6"]])])
-        except ChainFault:
+        except ChainFault as fault:
             self.close()
-            raise
+            raise ChainFault(f"{fault} (is it an Electrum server? Its TLS port needs ssl://)") from None
 
     def _notified(self, method: str, params: Any) -> None:
         if method == SUBSCRIBE:

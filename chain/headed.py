@@ -30,6 +30,10 @@ class Headed:
 
     def __init__(self, file: Path, network: Network, reporter: Reporter) -> None:
         self._heads, self._reporter = Headers(file, network), reporter
+        # Only on regtest can two honest backends have nothing in common.
+        self._new_chain_hint = (
+            f" (if it is a new regtest chain, delete {file})" if network is Network.REGTEST else ""
+        )
 
     def block_at(self, height: int) -> bytes:
         """The hash of the block at this height; empty where none is known."""
@@ -80,7 +84,7 @@ class Server(Headed):
         at = min(tip, known)
         while twice(ask(at, 1)[0])[::-1] != heads.hash_at(at):
             if at <= heads.first:
-                raise ChainFault(f"{self.where}: it follows another chain")
+                raise ChainFault(f"{self.where}: it follows another chain{self._new_chain_hint}")
             at, step = max(heads.first, at - step), 2 * step
         while at < tip:
             with believed(self.where):
@@ -88,9 +92,13 @@ class Server(Headed):
                 if not batch or batch[0].previous_block_hash != heads.hash_at(at):
                     raise ChainFault(f"{self.where}: not the headers asked for")
                 if not heads.connect(batch, int(time.time())):
-                    raise ChainFault(f"{self.where}: it follows a chain with less work than another")
+                    raise ChainFault(
+                        f"{self.where}: it follows a chain with less work than another{self._new_chain_hint}"
+                    )
                 at += len(batch)
             self._reporter.progress(Step.HEADERS, at, tip)
         if tip < min(known, heads.height):
-            raise ChainFault(f"{self.where}: it has not caught up: {heads.height - tip} blocks are missing")
+            raise ChainFault(
+                f"{self.where}: it has not caught up: {heads.height - tip} blocks are missing{self._new_chain_hint}"
+            )
         return heads.tip

@@ -152,7 +152,7 @@ class Nodes(Headed):
         if height is None or self._heads.height - height > _MOST_LAG:
             raise ChainFault(
                 f"{line.where}: it is more than {_MOST_LAG} blocks behind block {self._heads.height}, "
-                "or follows another chain"
+                f"or follows another chain{self._new_chain_hint}"
             )
         lag = self._heads.height - height
         if lag > _NORMAL_LAG and self._peers.add() is not None:

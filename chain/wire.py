@@ -44,6 +44,11 @@ class TextLine:
                 f"{self.where}: nobody vouches for its certificate ({error.verify_message}); "
                 "if it is the right one, give its SHA-256 with `assent chain use URL --certificate HEX`"
             ) from None
+        except ssl.SSLError as error:
+            plain.close()
+            raise ChainFault(
+                f"{self.where}: TLS failed ({error.reason}); a server without TLS needs tcp://"
+            ) from None
         shown = sha256(made.getpeercert(binary_form=True) or b"").digest()
         if pinned and shown != pinned:
             made.close()

@@ -73,6 +73,8 @@ def _backend(place: DataDir, reporter: Reporter) -> Iterator[Ailment]:
             reach(place.headers_file, config.network, config.chain, config.socks, reporter)
         ) as source:
             source.follow()
+            for warning in source.warnings():
+                reporter.warn(f"warning: {warning}")
     except (ChainFault, ClusterError) as fault:
         use = "assent chain use URL --node" if config.role == "node" else "assent chain use URL"
         yield Ailment(

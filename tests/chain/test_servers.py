@@ -143,6 +143,7 @@ def test_a_pruned_node_knows_the_coins_that_are_left(
     try:
         assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
         assert core.asked.count("scantxoutset") == 1
+        assert "pruned" in source.warnings()[0]
     finally:
         core.prune_height = 0
         source.close()

@@ -73,6 +73,14 @@ def test_only_the_certificate_that_was_named_is_taken(certified: tuple[ssl.SSLCo
             TextLine("127.0.0.1", port, secure=True)
 
 
+def test_a_server_without_tls_is_named_as_such() -> None:
+    with (
+        served(lambda line: line.sendall(b"hello, plainly\n")) as port,
+        pytest.raises(ChainFault, match="tcp://"),
+    ):
+        TextLine("127.0.0.1", port, secure=True)
+
+
 @pytest.mark.parametrize(
     "said",
     [

@@ -77,8 +77,17 @@ def test_a_dead_backend_is_not_saved(place, assent):
 def test_a_backend_that_takes_no_transactions_is_saved_with_a_warning(place, assent):
     with CorePeer(BLOCKS, blocks_only=True) as peer:
         facts, talk = assent("chain", "use", where(peer))
+        assert "takes no transactions" in assent("doctor")[1]
     assert "takes no transactions" in facts["warnings"][0]
     assert "takes no transactions" in talk
+
+
+def test_a_shorter_regtest_chain_works_once_the_named_file_is_deleted(place, assent):
+    with CorePeer(a_long_chain([b"\x51"] * 20)) as old, CorePeer(BLOCKS) as new:
+        assent("chain", "use", where(old))
+        assert f"delete {place.headers_file}" in assent("chain", "use", where(new), code=9)[1]
+        place.headers_file.unlink()
+        assert assent("chain", "use", where(new))[0]["height"] == 3
 
 
 def test_the_proxy_is_set_with_an_onion_backend(place, assent):
@@ -96,6 +105,7 @@ def test_the_node_of_a_device_has_a_backend_of_its_own(tmp_path, assent):
     with CorePeer(BLOCKS) as one, CorePeer(BLOCKS) as other:
         assent("chain", "use", where(one))
         assert read_config(node).chain == ()
+        assert "--node" in assent("chain", "test", "--node", code=9)[1]
         assert "assent stop" in assent("chain", "use", where(other), "--node")[1]
     assert (read_config(client).chain, read_config(node).chain) == (
         (NodePlace(where(one)),),

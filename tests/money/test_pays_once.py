@@ -309,3 +309,29 @@ def test_a_rejection_ends_only_a_payment_that_no_backend_had_before(pocket: Pock
     pocket(*PAY, fails=9)
     assert ("nothing was paid" in pocket.said) == (first_try is ChainFault)
     assert bool(pocket("history")["unfinished"]) == (first_try is not ChainFault)
+
+
+def test_the_change_of_a_block_reward_that_left_the_chain_is_not_spent(pocket: Pocket) -> None:
+    """As after a change from one regtest chain to another."""
+    pocket.node.undo(1)
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(0), 100_000)], minted=True))
+    for _ in range(100):
+        pocket.node.confirm()
+    pocket(*PAY)
+    pocket.node.confirm()
+    assert pocket("balance")["ready_sats"] > 0
+    pocket.node.undo(102)
+    pocket.node.confirm()
+    assert pocket("balance")["ready_sats"] == 0
+
+
+def test_a_backend_that_dies_during_the_wait_is_reported(pocket: Pocket) -> None:
+    send = pocket.node.send
+
+    def last_act(raw: bytes) -> None:
+        send(raw)
+        pocket.node.away = True
+
+    pocket.node.send = last_act
+    pocket(*PAY)
+    assert pocket.said.count("lost the chain backend") == 1

@@ -59,7 +59,8 @@ def refunded(
             found.online().send(signed.tx)
         except ChainFault as fault:
             raise ChainError(
-                f"the refund is signed, but is not known to be on the network: {fault}; the same command tries again"
+                f"the refund is signed, but is not known to be on the network: {fault}; "
+                f"repeat the command, or raise the fee with `assent swap refund {one.id} --fee RATE`"
             ) from None
         client.call.output.talk(f"broadcast: {signed.txid_hex}")
     return signed

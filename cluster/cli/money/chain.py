@@ -41,7 +41,10 @@ def chain() -> None:
 def test(call: Call, *, node: bool) -> None:
     """Connect to the chain backend, sync its headers, and show its newest block."""
     place = _place(call, node)
-    call.output.give(*_tested(call, place, read_config(place)))
+    config = read_config(place)
+    if node and not config.chain:
+        raise ChainError("this node has no chain backend: set one with `assent chain use URL --node`")
+    call.output.give(*_tested(call, place, config))
 
 
 @chain.command()

@@ -97,7 +97,8 @@ def history(call: Call, *, wallet: str) -> None:
         ]
         for left in unfinished:
             call.output.talk(
-                f"{left['txid']} is {left['state']}, and not sent: the command that began it goes on"
+                f"{left['txid']} is {left['state']}, and not known to be on the network: the command that began it "
+                "goes on"
             )
         shown = [
             {

@@ -94,5 +94,5 @@ def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
 def _in_doubt(begun: Begun, status: str, fault: Exception) -> ChainError:
     return ChainError(
         f"{begun.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
-        "repeat this command, raise the fee with `assent bump --fee RATE`, or take it back with `assent cancel`"
+        "repeat the command, raise the fee with `assent bump --fee RATE`, or take it back with `assent cancel`"
     )

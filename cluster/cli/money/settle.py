@@ -147,4 +147,7 @@ def _followed(found: Purse, begun: Begun, end: float) -> tuple[Begun, OnChain]:
         if stands is not OnChain.WAITING or time.monotonic() >= end:
             return begun, stands
         time.sleep(min(_LOOK_EVERY_S, max(0.0, end - time.monotonic())))
+        was_online = found.source is not None
         found.follow()
+        if was_online and found.source is None:
+            found.call.output.talk(f"  lost the chain backend, and will keep trying: {found.trouble}")
