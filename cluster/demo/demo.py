@@ -123,9 +123,9 @@ class Demo:
         self._say("four processes on loopback: the coordinator, and the nodes home, phone and offline")
         cluster.start(COORDINATOR, *cluster.nodes)
         self._say(f"key generation (ChillDKG): a {THRESHOLD}-of-3 key that never exists in one place")
-        cluster.make_wallet(WALLET, THRESHOLD, tell=self._note)
-        shown = cluster.run(CLIENT, "descriptor").need()
-        address = str(cluster.run(CLIENT, "address", "--index", "0").need()["address"])
+        created = cluster.make_wallet(WALLET, THRESHOLD, tell=self._note)
+        wallet = _wallet(cluster)
+        address = wallet.address(WalletPath(0, 0))
         self._note(f"first address {address}")
         self._say("a private Bitcoin chain, judged by Bitcoin Core's validation code: fund that address")
         coin = _fund(chain, address)
@@ -133,7 +133,6 @@ class Demo:
         self._say(
             f"pay {PAID_SATS:_}sat to a friend: home and phone agree by themselves, offline asks its owner"
         )
-        wallet = _wallet(cluster)
         paid = self._pay(cluster, server)
         self._say(
             "mine it: Bitcoin's rules accept the block, and refuse one whose signature has a bit flipped"
@@ -143,7 +142,7 @@ class Demo:
         refused = self._steal(cluster, wallet, chain, bytes.fromhex(str(paid["transaction"])))
         self._end(cluster)
         return {
-            "descriptor": shown["descriptor"],
+            "descriptor": created["descriptor"],
             "address": address,
             "roster_words": list(words),
             "txid": paid["txid"],

@@ -165,8 +165,8 @@ class LocalCluster:
 
     def make_wallet(
         self, name: str, threshold: int, *more: str, tell: Callable[[str], None] = lambda text: None
-    ) -> None:
-        """A wallet with every owner's yes and every owner's copy; `more` is what else `wallet create` is told."""
+    ) -> Mapping[str, object]:
+        """Run `wallet create` with the options in `more`, approve and back up as each owner, and return its JSON."""
         process = self.begin(CLIENT, "wallet", "create", "--name", name, "--threshold", str(threshold), *more)
         try:
             for kind in ("wallet", "copy"):
@@ -184,7 +184,7 @@ class LocalCluster:
                             tell(f"{node}: {'agreed' if kind == 'wallet' else 'copy made and confirmed'}")
                             waiting.discard(node)
                     time.sleep(0.05)
-            self.finish(process).need()
+            return self.finish(process).need()
         finally:
             if process.poll() is None:
                 process.kill()
