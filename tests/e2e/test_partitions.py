@@ -39,8 +39,10 @@ class Parted(CrashCluster):
     lines: Cables | None = None
 
     def words(self, name: str, *typed: str, **how) -> list[str]:
-        """A running node is behind its cable; its owner's commands need no network."""
-        inside = self.lines.inside(name) if self.lines is not None and typed[:2] == ("node", "run") else []
+        """A running node is behind its cable, coordinator and client at the bridge; owners need no network."""
+        inside = []
+        if self.lines is not None and (name not in NODES or typed[:2] == ("node", "run")):
+            inside = self.lines.inside(name if name in NODES else "")
         return [*inside, *super().words(name, *typed, **how)]
 
 
