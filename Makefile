@@ -63,9 +63,9 @@ test: $(READY)
 collect: $(READY)
 	@$(PY) -m pytest --collect-only > /dev/null || true
 
-# These only compute, and each worker collects the whole suite: one worker for each core.
+# These seldom wait, and each worker collects the whole suite: one worker more than there are cores.
 test-fast: $(READY)
-	@$(PY) -m pytest -n $(if $(filter file,$(origin WORKERS)),auto,$(WORKERS)) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(if $(filter file,$(origin WORKERS)),$$(($$(getconf _NPROCESSORS_ONLN) + 1)),$(WORKERS)) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)
 
 # The report is written also when a test fails; the exit code is that of the tests.
 coverage: $(READY)
