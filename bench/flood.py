@@ -14,9 +14,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from statistics import mean
 
+from assent.demo.local_cluster import LocalCluster
 from bench.living import living
 from bench.table import Table
-from cluster.demo.local_cluster import LocalCluster
 from cluster.keys.sealed import passphrase_bytes
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir

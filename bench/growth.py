@@ -20,10 +20,10 @@ from statistics import median
 
 from msgspec.structs import replace
 
+from assent.demo.local_cluster import CLIENT, LocalCluster
 from bench.living import living
 from bench.process import resident_mib
 from bench.table import Cell, Table
-from cluster.demo.local_cluster import CLIENT, LocalCluster
 from cluster.keys.sealed import passphrase_bytes
 from cluster.keys.seed import Keys
 from cluster.letters.kinds import SignedLetter

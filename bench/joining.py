@@ -11,8 +11,8 @@ from tempfile import TemporaryDirectory
 
 from e2e.joined import Devices
 
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from bench.table import Table
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
 TURNS = 3
 NAMES = ("home", "phone", "offline")

@@ -10,13 +10,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent._device.program import program
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
 from cluster.process.device_line import ClientLine, now
 from cluster.process.party import opened, unseal_seed
-from cluster.process.program import program
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -23,8 +23,8 @@ from e2e.joined import FRIEND, root_of
 from handset.browser import Browser, _chromium, missing
 from handset.holding import STARTS_S, Held
 
+from assent._device.page_files import page_folder
 from bench.table import Table
-from cluster.cli.phone.page_files import page_folder
 from cluster.errors import ConfigError
 from cluster.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt

@@ -15,9 +15,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
+from assent.demo.local_cluster import LocalCluster
 from bench.living import made
 from bench.table import Cell, Table
-from cluster.demo.local_cluster import LocalCluster
 from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -33,7 +33,7 @@ STEPS = (
     ("+ policy", f"{SIGNER}; import policy"),
     (
         "+ a node's runtime",
-        f"{SIGNER}; import policy, cluster.cli.run, cluster.process.serving_node, cluster.owner.node_desk",
+        f"{SIGNER}; import policy, assent.cli.run, cluster.process.serving_node, cluster.owner.node_desk",
     ),
 )
 PROBE = """

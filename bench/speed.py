@@ -24,10 +24,10 @@ from worlds import btcd
 from worlds.outside import CHAIN_DATA
 from worlds.paper_peer import a_filter
 
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from bench.living import FRIEND, NODES, PROFILE, THRESHOLD
 from bench.release import ROOT, checked_out
 from bench.table import Cell, Table
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.keys.sealed import MINIMUM_COST
 
 RELEASE_2 = "875a154"

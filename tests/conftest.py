@@ -45,7 +45,7 @@ def _until_it_ends(request: pytest.FixtureRequest) -> None:
 def _commands_conceal_only_themselves() -> Iterator[None]:
     """A command that is run inside this process must not take core dumps from all tests after it, for good."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.cli.call.conceal_process", lambda: None)
+        patch.setattr("assent.cli.call.conceal_process", lambda: None)
         yield
 
 
@@ -53,7 +53,7 @@ def _commands_conceal_only_themselves() -> Iterator[None]:
 def _local_clusters_keep_their_ports() -> Iterator[None]:
     """A roster names its port for a whole run; the system would give that port to others in between."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.demo.local_cluster._free_port", free_port)
+        patch.setattr("assent.demo.local_cluster._free_port", free_port)
         yield
 
 

@@ -6,7 +6,7 @@ import re
 
 import click
 
-from cluster.cli.commands import _COMMANDS, _assent
+from assent.cli.commands import _COMMANDS, _assent
 
 
 def _plain(text: str) -> str:

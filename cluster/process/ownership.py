@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 __all__ = ["DISTRIBUTION", "PACKAGES", "ownership_fault"]
 
 DISTRIBUTION = "assent"
-PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster")
+PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
 
 # A first segment only: `policy/…`, `policy.py`, `policy.cpython-311-….so`; not `boto/policy.py`.
 _TOP_LEVEL = re.compile(rf'\n"?({"|".join(PACKAGES)})(?:/|\.)')

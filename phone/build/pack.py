@@ -37,7 +37,6 @@ NOT_HERE = {
     "cluster.process",
     "cluster.storage",
     "cluster.transport",
-    "cluster.cli",
     "cluster.door",
     "zmq",
     "click",

@@ -27,7 +27,7 @@ from worlds.spends import payment
 from worlds.vss_double import blob, item, number
 from worlds.world import World
 
-from cluster.cli.psbt_files import _decoded
+from assent.cli.psbt_files import _decoded
 from cluster.errors import StateError, WrongPassphrase
 from cluster.keys import sealed
 from cluster.letters.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 HOUSE = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
 PACKAGES = tuple(
-    f"{HOUSE}{name}/" for name in ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster")
+    f"{HOUSE}{name}/"
+    for name in ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
 )
 
 DOORS = {

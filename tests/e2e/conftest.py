@@ -15,7 +15,7 @@ from e2e.crash_cluster import CrashCluster, profiles
 from e2e.joined import Devices, Purse
 from e2e.tour import REPOSITORY
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 
 
 @pytest.fixture(scope="session")

@@ -19,7 +19,7 @@ from e2e.overheard import Overheard
 from e2e.owners import Owners
 from worlds.bitcoin_rules import core_accepts, prevouts
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.letters.codec import open_letter
 from cluster.letters.kinds import Kind, Nonces, PartialSignatures
 from cluster.records.chain import Body

@@ -149,7 +149,7 @@ def main() -> None:
     """See the top."""
     plan, trace, *arguments = sys.argv[1:]
     Crasher(Path(plan), Path(trace)).install()
-    from cluster.cli.commands import run
+    from assent.cli.commands import run
 
     sys.exit(run(arguments))
 

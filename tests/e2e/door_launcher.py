@@ -16,10 +16,12 @@ from contextlib import suppress
 from websockets.exceptions import WebSocketException
 from websockets.sync.client import ClientConnection, connect
 
-from cluster.cli.joining import join, meeting
+from assent._device import program
+from assent.cli.joining import join
+from assent.cli.joining import pairing as meeting
 from cluster.errors import PeerError
 from cluster.joining.door import TableSeal, answer_to
-from cluster.process import program, serving_node
+from cluster.process import serving_node
 from cluster.transport import SIGNATURE_BYTES, Frame, check_size
 from cluster.transport.dialer import LinkState
 
@@ -120,7 +122,7 @@ def main() -> None:
         return {coordinator: endpoint}
 
     serving_node._dialled = dialled
-    from cluster.cli.commands import run
+    from assent.cli.commands import run
 
     sys.exit(run(arguments))
 

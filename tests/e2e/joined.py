@@ -12,7 +12,7 @@ from e2e import warm
 from e2e.terminals import PROGRAM, Person, Terminal
 from e2e.tour import free_port
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import read_backup

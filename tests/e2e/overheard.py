@@ -7,7 +7,7 @@ from pathlib import Path
 
 from e2e.warm import WarmCluster, run
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 
 
 class Overheard(WarmCluster):

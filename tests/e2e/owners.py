@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from e2e.warm import WarmCluster
 
-from cluster.demo.local_cluster import NETWORK
+from assent.demo.local_cluster import NETWORK
 from cluster.errors import ClusterError
 from cluster.owner.node_desk import proof_of
 from cluster.process.party import unseal_seed

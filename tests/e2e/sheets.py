@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from cluster.demo.local_cluster import NETWORK, LocalCluster
+from assent.demo.local_cluster import NETWORK, LocalCluster
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 

@@ -8,7 +8,7 @@ import pytest
 from e2e.overheard import Overheard
 from worlds.spends import STRANGER, payment
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow

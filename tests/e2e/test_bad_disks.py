@@ -17,7 +17,7 @@ import pytest
 from e2e.bad_disks import MIB, can_mount, failing_disk, fill, grow, limit_files, small_disk
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 

@@ -22,7 +22,7 @@ import pytest
 from e2e.crash_cluster import DEATH_S, CrashCluster, audit, profiles
 from e2e.crash_launcher import Moment
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.errors import StateError
 
 pytestmark = pytest.mark.slow

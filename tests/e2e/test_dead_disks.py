@@ -14,7 +14,7 @@ from e2e.sheets import sheet
 from e2e.warm import WarmCluster
 from worlds.vss_double import VssDouble, vss_double
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.records.chain import Record
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

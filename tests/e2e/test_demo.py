@@ -18,9 +18,9 @@ import wallycore
 from e2e.tour import Tour
 from worlds.bitcoin_rules import core_accepts
 
-from cluster.demo.demo import FRIEND, PAID_SATS, STRANGER
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
-from cluster.demo.regtest import RegtestChain
+from assent.demo.demo import FRIEND, PAID_SATS, STRANGER
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.regtest import RegtestChain
 from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, _read_header
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir

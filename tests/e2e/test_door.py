@@ -18,8 +18,8 @@ from websockets.sync.client import connect
 from worlds.phones import until
 from worlds.push_service import PushService, push_service
 
-from cluster.cli.commands import run
-from cluster.demo.local_cluster import COORDINATOR
+from assent.cli.commands import run
+from assent.demo.local_cluster import COORDINATOR
 from cluster.joining.door import DONE, DoorLink, answer_to
 
 pytestmark = pytest.mark.slow

@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.flood import flood, flooder_words
 from bench.process import resident_mib
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.process.hardening import MEMORY_BYTES
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir

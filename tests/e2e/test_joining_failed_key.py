@@ -11,15 +11,15 @@ from e2e.terminals import Terminal
 
 pytestmark = pytest.mark.slow
 
-GOES = "import cluster.cli.joining.join as it; it.finished = lambda *_, **__: exit(9)"
+GOES = "import assent.cli.joining.join as it; it.finished = lambda *_, **__: exit(9)"
 """This device is switched off before it does its part."""
 
-HURRIES = "import cluster.cli.joining.finish as it; it.LIFE_S = 4"
+HURRIES = "import assent._device.joining.finish as it; it.LIFE_S = 4"
 """The owners have four seconds for the key, and not a day."""
 
 
 def typed(devices: Devices, name: str, changed: str, *words: str) -> Terminal:
-    program = [sys.executable, "-c", f"{changed}; from cluster.cli import main; main()"]
+    program = [sys.executable, "-c", f"{changed}; from assent.cli import main; main()"]
     at = Terminal(*words, *QUICK, env=devices.people[name].env, program=program)
     devices.typed[name] = at
     return at

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from e2e.joined import QUICK, Devices
 
-from cluster.cli.joining.progress import PROGRESS_VERSION, Progress, keep
+from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep
 from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow

@@ -27,7 +27,7 @@ import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 from worlds.bitcoin_rules import core_accepts, prevouts
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
 from cluster.process.device_line import ClientLine, now

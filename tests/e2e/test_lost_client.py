@@ -12,8 +12,8 @@ from e2e.test_worst_day import NODES, POLICY
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER
 
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done, LocalCluster
 from cluster.coordinator.rebuilding import FRESH_MS
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done, LocalCluster
 from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -10,8 +10,8 @@ from e2e.test_dead_disks import Stored
 from money.test_invoices import SWAPS
 from worlds.swaps import invoice, locking, swap_for
 
-from cluster.cli.commands import run
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.cli.commands import run
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.wallets.backup import read_backup
 from cluster.wallets.backup_swaps import swaps_in
 from taproot.swaps import write_swap

@@ -11,7 +11,7 @@ import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 from e2e.sheets import sheet
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.letters.codec import open_inner
 from cluster.letters.kinds import Kind
 from cluster.records.journal import RequestKept, read

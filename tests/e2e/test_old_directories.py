@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.records.journal import ComplaintKept, note
 from cluster.records.snapshots import EVERY
 from cluster.storage.datadir import DataDir

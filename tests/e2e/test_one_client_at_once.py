@@ -11,7 +11,7 @@ from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 

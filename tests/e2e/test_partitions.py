@@ -21,7 +21,7 @@ from e2e.crash_cluster import CrashCluster, audit, profiles
 from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
 from worlds.ports import free_port
 
-from cluster.demo.local_cluster import COORDINATOR
+from assent.demo.local_cluster import COORDINATOR
 from cluster.letters.codec import Letter, open_letter
 from cluster.letters.kinds import Kind
 from cluster.letters.transcripts import read_transcript

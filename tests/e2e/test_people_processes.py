@@ -10,7 +10,7 @@ import pytest
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow

@@ -9,7 +9,7 @@ from e2e.joined import ASKED, COMMON, FRIEND, OWN, Devices
 from e2e.tour import free_port
 from worlds.phone_owner import PhoneOwner
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
 from cluster.joining.seat import NameTaken
 from cluster.machine.step import Now

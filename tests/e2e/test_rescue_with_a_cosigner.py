@@ -12,7 +12,7 @@ from e2e.test_worst_day import PLACE, POLICY, approve_rescue, free_port, scan
 from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ from typing import cast
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow

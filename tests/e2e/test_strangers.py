@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.keys.seed import Keys, Seed
 from cluster.letters.codec import Mouth
 from cluster.letters.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery

@@ -14,7 +14,7 @@ from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts
 from worlds.spends import STRANGER, payment, scanned
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
 from cluster.process.party import unseal_seed
 from cluster.storage.anchor import Anchor
 from cluster.storage.datadir import DataDir

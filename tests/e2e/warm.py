@@ -24,8 +24,8 @@ from typing import IO
 
 from e2e import stretched
 
-from cluster.cli.commands import _COMMANDS
-from cluster.demo.local_cluster import LocalCluster
+from assent.cli.commands import _COMMANDS
+from assent.demo.local_cluster import LocalCluster
 from cluster.process import ownership
 from cluster.roster import roster
 from taproot import WalletPath
@@ -43,7 +43,7 @@ _LATE = (
     "btclib_wallet.descriptors",
 )
 FORKS.set_forkserver_preload(
-    [*(f"cluster.cli.{place.partition(':')[0]}" for place, _ in _COMMANDS.values()), *_LATE]
+    [*(f"assent.cli.{place.partition(':')[0]}" for place, _ in _COMMANDS.values()), *_LATE]
 )
 _STARTING = Lock()
 _ADDRESSES = 25

@@ -9,7 +9,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from cluster.cli.phone.page_files import page_folder, published
+from assent._device.page_files import page_folder, published
 
 
 class Host(ThreadingHTTPServer):

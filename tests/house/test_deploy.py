@@ -112,7 +112,7 @@ def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -
             for source in (DEPLOY.parent / name for name in sources):
                 (shutil.copytree if source.is_dir() else shutil.copy)(source, workdir / target)
     files = wheel_files(workdir, tmp_path / "from-copies")
-    assert {"cluster/shipped/docs/tutorial.md", "cluster/shipped/configs/home.yaml"} <= files
+    assert {"assent/shipped/docs/tutorial.md", "assent/shipped/configs/home.yaml"} <= files
     assert files == wheel_files(DEPLOY.parent, tmp_path / "from-clone")
 
 

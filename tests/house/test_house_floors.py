@@ -15,7 +15,7 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster")
+PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
 
 # One import for each contract, each in a file of its own.
 FORBIDDEN = {
@@ -23,7 +23,7 @@ FORBIDDEN = {
     "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),
     "policy uses taproot's front door and plain values only": ("policy/verdict", "import taproot.stranger"),
     "Only the edge of cluster touches the world": ("cluster/letters/codec", "import socket"),
-    "Only taproot and chain know the Bitcoin libraries": ("cluster/cli/call", "import wallycore"),
+    "Only taproot and chain know the Bitcoin libraries": ("assent/cli/call", "import wallycore"),
     "Only curve knows libsecp256k1": ("taproot", "import coincurve"),
     "The rooms of cluster": ("cluster/records/chain", "import cluster.machine.turn"),
     "The coordinator and the devices use nothing of a node, by no way": (

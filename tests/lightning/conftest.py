@@ -13,7 +13,7 @@ from worlds.btcd import program as btcd_program
 from worlds.lnd import Lnd
 from worlds.lnd import program as lnd_program
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.wallets.backup import read_backup
 from taproot import PublicWallet
 

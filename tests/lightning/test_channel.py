@@ -11,8 +11,8 @@ import pytest
 from worlds.btcd import MINER, Btcd
 from worlds.lnd import Lnd, confirm, until
 
-from cluster.cli.values import coin_of
-from cluster.demo.local_cluster import CLIENT, LocalCluster
+from assent._client.values import coin_of
+from assent.demo.local_cluster import CLIENT, LocalCluster
 from taproot import CHANGE, Coin, Payment, PublicWallet, WalletPath, build_psbt
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]

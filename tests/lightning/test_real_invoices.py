@@ -6,8 +6,8 @@ import pytest
 from worlds.lnd import confirm, until
 from worlds.provider import Provider
 
+from assent.demo.local_cluster import CLIENT, NETWORK
 from chain.source import Seen
-from cluster.demo.local_cluster import CLIENT, NETWORK
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
 

@@ -15,7 +15,7 @@ from losses.kinds import MINE, NODES, Kind
 from stored.port_lock import alone_at
 from stored.stored_cluster import unpacked
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
 BOARDS = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"
 """An address of the owner's, to which nothing goes without a treasurer's yes."""

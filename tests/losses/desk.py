@@ -18,7 +18,7 @@ from losses.machines import Machines
 from losses.page import steps
 from pages.typed_commands import found
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 
 RESCUE = "rescue-everything"
 

@@ -12,7 +12,7 @@ from losses.desk import RESCUE, Desk
 from losses.kinds import MINE, NODES, Kind
 from losses.page import advice, policy, steps
 
-from cluster.demo.local_cluster import COORDINATOR
+from assent.demo.local_cluster import COORDINATOR
 
 COORDINATORS, DISK, BURNED = "a-dead-coordinator", "a-disk-dies", "every-disk-burns"
 STOLEN = "dead-phone"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from losses.kinds import Kind
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import qr_parts, read_backup
 

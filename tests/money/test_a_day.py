@@ -12,7 +12,7 @@ from e2e.terminals import Terminal
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd, program
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
 pytestmark = [
     pytest.mark.slow,

@@ -6,7 +6,7 @@ from worlds.btcd import MINER, Btcd, program
 from worlds.core_rules import CoreRules
 from worlds.paper_money import POLICY
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
 

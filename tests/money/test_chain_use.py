@@ -9,10 +9,10 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.ports import free_port
 from worlds.socks import proxy
 
+from assent.cli.commands import run
+from assent.cli.money.backend_urls import Credentials, backends_of
+from assent.cli.money.sync_progress import SyncProgress
 from chain.source import Step
-from cluster.cli.commands import run
-from cluster.cli.money.backend_urls import Credentials, backends_of
-from cluster.cli.money.sync_progress import SyncProgress
 from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.config_edit import store_chain

@@ -9,11 +9,11 @@ from worlds.paper_money import Pocket, a_home
 from worlds.phones import STRANGER as NOBODY
 from worlds.spends import STRANGER
 
+from assent._client.payment import carry, understood
+from assent.cli.call import Call
+from assent.cli.output import Output
+from assent.phone.wallet_service import Cashier, at_work
 from chain.source import ChainFault
-from cluster.cli.call import Call
-from cluster.cli.money.settle import carry, understood
-from cluster.cli.output import Output
-from cluster.cli.phone.cashier import Cashier, at_work
 from cluster.errors import (
     AuthenticationError,
     ChainError,

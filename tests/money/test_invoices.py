@@ -16,8 +16,8 @@ from worlds.provider import Provider
 from worlds.spends import payment
 from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 
+from assent.cli.commands import run
 from chain.source import ChainFault, Seen
-from cluster.cli.commands import run
 from cluster.errors import Misbehaviour
 from cluster.phone.typed import Typed
 from cluster.requests.errands import Draw, Look, Pay
@@ -41,7 +41,7 @@ def home(tmp_path_factory):
 def pocket(home, monkeypatch, capsys):
     made = Pocket(home, monkeypatch, capsys)
     made.earn(300_000, 300_000)
-    monkeypatch.setattr("cluster.cli.sign.ask", made._ask)
+    monkeypatch.setattr("assent.cli.sign.ask", made._ask)
     return made
 
 
@@ -351,7 +351,7 @@ def test_a_lockup_that_may_be_in_a_mempool_is_not_given_up_when_its_invoice_expi
 ):
     text = fresh()
     pocket.without_evidence("pay", text, "--provider", provider.url, passes_on=True)
-    monkeypatch.setattr("cluster.cli.money.sending.time", SimpleNamespace(time=lambda: time.time() + 86_401))
+    monkeypatch.setattr("assent._client.broadcast.time", SimpleNamespace(time=lambda: time.time() + 86_401))
     pocket("pay", text, fails=9)
     assert "invoice has expired" in pocket.said
     assert "can still be mined" in pocket.said

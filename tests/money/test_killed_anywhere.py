@@ -11,7 +11,7 @@ from worlds.btcd import MINER
 from worlds.homely import PASS, Home
 from worlds.paper_money import Pocket, a_home
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.holdings.book import Book
 from taproot import Network, address_to_script
 

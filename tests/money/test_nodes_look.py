@@ -10,7 +10,7 @@ import pytest
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd, program
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
 pytestmark = [
     pytest.mark.slow,

@@ -10,9 +10,9 @@ from worlds.btcd import MINER
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
+from assent._client.values import coin_of
+from assent.cli.commands import run
 from chain.source import ChainFault, NoEvidence, NotTaken, Tip
-from cluster.cli.commands import run
-from cluster.cli.values import coin_of
 from cluster.errors import PeerError
 from taproot import Network, WalletPath, address_to_script
 
@@ -181,7 +181,7 @@ def test_who_was_not_told_of_the_block_does_not_pay_again(
     pocket(*PAY)
     pocket.node.confirm()
     with monkeypatch.context() as patch:
-        patch.setattr("cluster.cli.output.Output.give", _hung_up)
+        patch.setattr("assent.cli.output.Output.give", _hung_up)
         pocket(*PAY, fails=130)
     assert pocket(*PAY)["state"] == "confirmed"
     assert paid(pocket) == [30_000]

@@ -26,7 +26,7 @@ ONION = f"{'a' * 56}.onion"
 
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch):
-    monkeypatch.setattr("cluster.cli.lightning.status.STATUS_WAIT_S", 60)
+    monkeypatch.setattr("assent._client.lightning.status.STATUS_WAIT_S", 60)
 
 
 @pytest.mark.parametrize("status", ["invoice.failedToPay", "transaction.lockupFailed", "swap.expired"])
@@ -65,7 +65,7 @@ def test_a_providers_word_decides_neither_paid_nor_refunded(pocket, provider):
 
 
 def test_a_waiting_payment_asks_once_per_interval(pocket, provider, monkeypatch):
-    monkeypatch.setattr("cluster.cli.lightning.paying.POLL_S", 10**6)
+    monkeypatch.setattr("assent._client.lightning.payment.POLL_S", 10**6)
     locked(pocket, provider)
     assert provider.asked == ["/v2/swap/1"]
 
@@ -146,7 +146,7 @@ def test_a_listing_keeps_the_last_status_of_a_provider_that_is_gone(pocket, prov
 def test_a_silent_provider_costs_one_timeout_for_all_its_swaps(pocket, provider, monkeypatch):
     for _ in range(3):
         pocket("swap", "offer", fresh(), "--provider", provider.url)
-    monkeypatch.setattr("cluster.cli.lightning.status.STATUS_WAIT_S", 0.2)
+    monkeypatch.setattr("assent._client.lightning.status.STATUS_WAIT_S", 0.2)
     provider.answering.clear()
     swaps = pocket("swap", "list")["swaps"]
     assert ["in time" in swap["provider_error"] for swap in swaps] == [True] * 3
@@ -162,7 +162,7 @@ def test_a_swap_of_release_2_has_no_status(pocket, provider):
 
 
 def test_a_phone_shows_a_failure_and_a_claim_without_receipt(pocket, provider, monkeypatch):
-    monkeypatch.setattr("cluster.cli.lightning.offering.POLL_S", 0)
+    monkeypatch.setattr("assent._client.lightning.offers.POLL_S", 0)
     _, lockup = locked(pocket, provider)
     provider.says("1", "invoice.failedToPay", failureReason="x" * 1_000)
     counter = Counter(pocket)

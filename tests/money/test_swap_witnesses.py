@@ -11,8 +11,8 @@ from money.test_invoices import fresh, home, mined, pocket, provider, shop  # no
 from worlds.homely import PASS
 from worlds.spends import STRANGER, payment
 
+from assent.cli.commands import run
 from chain.source import ChainFault, Seen
-from cluster.cli.commands import run
 from taproot import Network, address_to_script, read_spend
 
 # ruff: noqa: F811 -- fixtures

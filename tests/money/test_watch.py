@@ -8,7 +8,7 @@ import pytest
 from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 
 pytestmark = pytest.mark.slow
 

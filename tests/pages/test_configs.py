@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 from profiles.shipped import CONFIGS, ENTERPRISE, NAMES, PERSONAL, file_of, shipped
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.exposure.answers import Need
 from policy.exposure.survey import Survey, survey

@@ -10,10 +10,10 @@ import click
 import pytest
 from worlds.company import HEAD
 
-from cluster.cli.commands import run
-from cluster.cli.owner import approve, refuse
-from cluster.cli.people import requests
-from cluster.cli.setup import init, roster_accept
+from assent.cli.approvals import approve, refuse
+from assent.cli.commands import run
+from assent.cli.people import requests
+from assent.cli.setup import init, roster_accept
 from cluster.settings.files import profile_of_text
 
 PAGE = (Path(__file__).parents[2] / "docs" / "howto" / "approve-as-a-person.md").read_text(encoding="utf-8")

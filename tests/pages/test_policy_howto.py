@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 import pytest
 
-from cluster.cli.commands import _assent
-from cluster.cli.policy.history import read_history
+from assent.cli.commands import _assent
+from assent.cli.policy.history import read_history
 from cluster.settings.files import profile_of_text
 from policy.reading.cases import KEYS
 from policy.trying.golden import run_cases

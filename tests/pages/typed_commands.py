@@ -6,7 +6,7 @@ import re
 
 import click
 
-from cluster.cli.commands import _assent
+from assent.cli.commands import _assent
 
 
 def typed(text: str) -> list[str]:

@@ -12,8 +12,8 @@ import pytest
 from handset.browser import Browser, Phone
 from handset.holding import STARTS_S, Held
 
+from assent._device.page_files import page_folder
 from bench.phone import hosted
-from cluster.cli.phone.page_files import page_folder
 from cluster.errors import ConfigError
 from phone.build.shell import SHELL, carried
 

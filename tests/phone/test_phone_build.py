@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.cli.phone.page_files import page_folder, published
+from assent._device.page_files import page_folder, published
 from cluster.errors import ConfigError
 from phone.build.inputs import ROOT, BuildError, unpack
 from phone.build.page import OURS, _listed
@@ -64,4 +64,4 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_a_wheel_is_built_without_the_page_too(tmp_path: Path) -> None:
     with zipfile.ZipFile(_built("wheel", ROOT, tmp_path)) as made:
-        assert not [name for name in made.namelist() if name.startswith("cluster/shipped/phone")]
+        assert not [name for name in made.namelist() if name.startswith("assent/shipped/phone")]

@@ -21,7 +21,7 @@ from worlds.provider import Provider
 from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice
 
-from cluster.cli.money.purse import known_wallet
+from assent._client.state import known_wallet
 from cluster.process.control_socket import process_at
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]

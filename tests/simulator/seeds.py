@@ -28,7 +28,7 @@ from worlds.values import replace
 from worlds.wire import honest
 from worlds.world import Crash
 
-from cluster.cli.audit import report_of
+from assent.cli.audit import report_of
 from cluster.devices.client import Client
 from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
 from cluster.records.chain import NO_WALLET

@@ -32,10 +32,10 @@ def main() -> None:
     """See the top."""
     by_ns, *arguments = sys.argv[1:]
     shift(int(by_ns))
-    import cluster.process.program
-    from cluster.cli.commands import run
+    import assent._device.program
+    from assent.cli.commands import run
 
-    cluster.process.program.program = lambda: shifted_program(
+    assent._device.program.program = lambda: shifted_program(
         int(by_ns)
     )  # `assent run` starts further processes
     sys.exit(run(arguments))

@@ -13,7 +13,7 @@ from msgspec import Struct, inspect
 from cluster.letters import kinds
 from cluster.records import journal
 
-PACKAGES = ("chain", "cluster", "policy", "taproot")
+PACKAGES = ("assent", "chain", "cluster", "policy", "taproot")
 SCHEMA = re.compile(
     r"\b(?:CREATE (?:UNIQUE )?(?:TABLE|INDEX|TRIGGER|VIEW)|ALTER TABLE) [^;]*\([^;]*|ALTER TABLE [^;]*"
 )

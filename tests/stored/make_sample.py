@@ -18,7 +18,7 @@ from stored.port_lock import alone_at
 from stored.sample_cluster import make_cluster
 from stored.sample_devices import make_devices
 
-from cluster.cli.commands import _assent
+from assent.cli.commands import _assent
 
 FIRST_PORT = 29_700 + 10 * RELEASE
 """A roster fixes its coordinator's port. Each release has its own, above `worlds.ports` and below the system's."""

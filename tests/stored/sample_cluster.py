@@ -10,7 +10,7 @@ from e2e.warm import WarmCluster
 from worlds.lnd import until
 from worlds.spends import STRANGER
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.errors import Refused, Waiting
 from cluster.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt

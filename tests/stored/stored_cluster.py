@@ -16,7 +16,7 @@ from stored.clock_launcher import shifted_program
 from stored.port_lock import alone_at
 from worlds.bitcoin_rules import core_accepts, prevouts
 
-from cluster.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.devices.asked import Asked, asked_before
 from cluster.devices.wallet_book import WalletBook
 from cluster.records.chain import Record

@@ -18,7 +18,7 @@ from stored.clock_launcher import shifted_program
 from stored.port_lock import alone_at
 from worlds.ports import free_port
 
-from cluster.demo.local_cluster import COORDINATOR, NETWORK, LocalCluster
+from assent.demo.local_cluster import COORDINATOR, NETWORK, LocalCluster
 from cluster.storage.datadir import DataDir
 
 ONLINE = ("home", "phone")

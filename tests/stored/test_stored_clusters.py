@@ -12,7 +12,7 @@ from stored.differences import differences
 from stored.stored_cluster import StoredCluster, opened
 from worlds.spends import payment
 
-from cluster.demo.local_cluster import CLIENT
+from assent.demo.local_cluster import CLIENT
 from cluster.devices.asked import Asked
 
 pytestmark = pytest.mark.slow

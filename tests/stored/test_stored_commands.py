@@ -6,7 +6,7 @@ import pytest
 from stored.archives import releases
 from stored.command_table import table_of, taken_away
 
-from cluster.cli.commands import _assent
+from assent.cli.commands import _assent
 
 
 @pytest.mark.parametrize("file", releases("release-{}-commands.json"))

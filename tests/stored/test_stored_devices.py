@@ -10,8 +10,8 @@ from stored.differences import differences
 from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
 
-from cluster.demo.chain_server import ChainServer
-from cluster.demo.regtest import RegtestChain
+from assent.demo.chain_server import ChainServer
+from assent.demo.regtest import RegtestChain
 from cluster.letters.codec import decode
 from cluster.offline.pool import Pools
 from cluster.process import party as parties

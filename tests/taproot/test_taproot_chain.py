@@ -10,7 +10,7 @@ import pytest
 from signers.lone_signer import LoneSigner
 from worlds.values import replace
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError
 from taproot import (
     Coin,

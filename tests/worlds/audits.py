@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from worlds.world import TestIdentity
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.records.chain import Record
 from cluster.roster.public_part import PublicPart, write_public_part
 from cluster.storage.reading import read_chain

@@ -6,9 +6,9 @@ import sys
 
 import click
 
-from cluster.cli.call import common
-from cluster.cli.offline.carrying import give, giving_options, take, taking_options
-from cluster.cli.output import Output, report_error
+from assent.cli.call import common
+from assent.cli.offline.transfer import give, giving_options, take, taking_options
+from assent.cli.output import Output, report_error
 from cluster.errors import ClusterError
 
 

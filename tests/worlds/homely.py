@@ -13,7 +13,7 @@ from pathlib import Path
 import zmq
 from worlds.policed import PolicedWorld
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.keys.seed import Keys, Secrets
 from cluster.letters.codec import encode
 from cluster.machine.step import Now

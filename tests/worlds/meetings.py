@@ -6,7 +6,7 @@ import os
 
 from profiles.shipped import texts
 
-from cluster.cli.setup import make_part
+from assent.cli.setup import make_part
 from cluster.joining.invitation import Invitation
 from cluster.joining.planning import SET_UPS, Wish, make_plan
 from cluster.joining.seat import Me, Seat

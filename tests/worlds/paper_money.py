@@ -11,10 +11,10 @@ from worlds.homely import PASS, Home
 from worlds.paper_chain import PaperChain
 from worlds.world import World
 
+from assent._client.session import ClientCall
+from assent._client.verdicts import Verdicts
+from assent.cli.commands import run
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
-from cluster.cli.clients import ClientCall
-from cluster.cli.commands import run
-from cluster.cli.verdicts import Verdicts
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
 from cluster.requests.subject import Subject
@@ -114,11 +114,11 @@ class Pocket:
         self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(self._laid_down), capsys
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
-        patch.setattr("cluster.cli.money.purse.reach", lambda *what: self.node)
-        patch.setattr("cluster.cli.money.settle.ask", self._ask)
-        patch.setattr("cluster.cli.lightning.refunding.ask", self._ask)
-        patch.setattr("cluster.cli.lightning.paying._LOOK_EVERY_S", 0.05)
-        patch.setattr("cluster.cli.money.settle._LOOK_EVERY_S", 0.01)
+        patch.setattr("assent._client.state.reach", lambda *what: self.node)
+        patch.setattr("assent._client.payment.ask", self._ask)
+        patch.setattr("assent._client.lightning.refund.ask", self._ask)
+        patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
+        patch.setattr("assent._client.payment._LOOK_EVERY_S", 0.01)
 
     def _ask(
         self,

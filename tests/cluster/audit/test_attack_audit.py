@@ -18,13 +18,13 @@ from worlds.values import replace as changed
 from worlds.world import TestIdentity
 from worlds.wrong_clocks import WrongClocks
 
+from assent.cli.audit import _chain, _transcript
+from assent.cli.commands import run
 from cluster.audit.chains import Chain, ChainFile, Entry
 from cluster.audit.letters import Letters
 from cluster.audit.report import Result
 from cluster.audit.run import Run, SpokenFile
 from cluster.audit.spending import every_budget
-from cluster.cli.audit import _chain, _transcript
-from cluster.cli.commands import run
 from cluster.devices.client_views import SigningView
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.letters.codec import BadLetter, Mouth, decode, encode, open_inner, open_letter, seal_letter

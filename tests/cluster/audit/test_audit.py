@@ -13,9 +13,9 @@ from simulator.simulated import Disk
 from worlds.audits import SEED, audited, datadirs, files, rewritten
 from worlds.tampering import TAMPERED
 
+from assent.cli.commands import run
 from cluster.audit import Run
 from cluster.audit.budget_model import Spend, at_most, part_of, places
-from cluster.cli.commands import run
 from cluster.letters.transcripts import TRANSCRIPT_HEAD
 from cluster.records.chain import Record
 from cluster.records.journal import (

@@ -20,11 +20,11 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.cli import people
-from cluster.cli.call import Call
-from cluster.cli.output import Output
-from cluster.cli.policy import person_changes
-from cluster.cli.verdicts import Verdicts, outcome_error
+from assent._client.verdicts import Verdicts, outcome_error
+from assent.cli import people
+from assent.cli.call import Call
+from assent.cli.output import Output
+from assent.cli.policy import person_changes
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
 from cluster.errors import Waiting

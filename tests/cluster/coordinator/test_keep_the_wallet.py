@@ -17,7 +17,7 @@ from cluster.wallets.wallet import Wallet, known_keys
 
 
 def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) -> None:
-    """What `assent recover --backup` writes (cluster/cli/recovery.py, _records)."""
+    """What `assent recover --backup` writes (assent/cli/recovery.py, _records)."""
     seat, at_ms, wallet_id = world.seats[name], world.now.wall_ms, wallet.wallet_id
     vault = seat.vault
     assert vault is not None

@@ -44,4 +44,4 @@ def test_the_sweep_of_a_near_and_a_far_coin_can_be_asked_for(told: Wallet) -> No
     psbt = sweep(told, coins, RESCUE, 1_000)
     describe(
         told, Request(psbt, "rescue", NO_ID), bytes(32)
-    )  # cluster/cli/rescue.py, _described; rescue_coordinator.py, ask
+    )  # assent/cli/rescue.py, _described; rescue_coordinator.py, ask

@@ -11,7 +11,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.errors import UsageError
 from cluster.letters.codec import encode, header_of
 from cluster.letters.kinds import Kind

@@ -16,8 +16,8 @@ import pytest
 from websockets.sync.client import connect
 from worlds.certificates import certificate
 
-from cluster.cli.phone.opening import door_place
-from cluster.cli.phone.page_files import page_folder, published
+from assent._device.gateway import door_place
+from assent._device.page_files import page_folder, published
 from cluster.door.page import Page
 from cluster.door.server import MOST_GIVEN, Answer, DoorServer, Tls
 from cluster.errors import ConfigError, StateError

@@ -8,8 +8,8 @@ import pytest
 from worlds.certificates import certificate
 from worlds.ports import free_port
 
-from cluster.cli.phone.opening import door_place
-from cluster.cli.phone.options import PhoneWish
+from assent._device.gateway import door_place
+from assent.cli.joining.phone_options import PhoneWish
 from cluster.process.door_config import DoorConfig
 
 PAGE, PEM = "https://wallet.example/", Path("/etc/assent/home.pem")

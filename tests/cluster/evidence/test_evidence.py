@@ -16,7 +16,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.cli.commands import _assent, run
+from assent.cli.commands import _assent, run
 from cluster.devices.client_views import SigningView
 from cluster.evidence.file import EvidenceError, read_evidence, write_evidence
 from cluster.evidence.proof import FORKED, Evidence, NotProven, prove

@@ -9,7 +9,7 @@ from worlds.policed import PolicedWorld, kept_policy
 from worlds.spends import payment
 from worlds.values import replace
 
-from cluster.cli.setup import make_part
+from assent.cli.setup import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
 from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerWord, Words

@@ -11,7 +11,7 @@ from mnemonic import Mnemonic
 from nacl.signing import VerifyKey
 from zmq.utils import z85
 
-from cluster.cli.output import words_table
+from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
 from cluster.keys.seed_words import SeedWordsError

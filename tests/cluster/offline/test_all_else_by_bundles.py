@@ -9,7 +9,7 @@ from worlds.rescuing import Rescue, RescueWorld
 from worlds.safe import DAY_MS, PowerCut, SafeWorld, forged
 from worlds.spends import RESCUE, sweep
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.letters.codec import stored_letter
 from cluster.letters.offline import BundleAsk, Outcome
 from cluster.node.owner_words import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded

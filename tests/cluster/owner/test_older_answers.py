@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from msgspec import to_builtins
 
-from cluster.cli.asking import understood
+from assent.cli.asking import understood
 from cluster.owner.matters import AnswerTaken, ChangeShown, Matter, PolicySet
 from cluster.owner.reports import DraftShown, Simulated, VerdictShown, WalletBudgets
 

@@ -12,7 +12,7 @@ from msgspec.json import encode as encode_json
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
-from cluster.cli.owner import _with_words
+from assent.cli.approvals import _with_words
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.letters.codec import encode
 from cluster.letters.kinds import Decision

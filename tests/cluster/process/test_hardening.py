@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.cli.seed_words import read_words
+from assent.cli.seed_phrase import read_words
 from cluster.errors import StateError
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.errors import StateError, StorageFault
 from cluster.process import device_line, device_snapshots
 from cluster.process import party as parties

@@ -9,17 +9,19 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
-EDGE = "cluster.cli.run, cluster.process.serving"
+EDGE = "assent.cli.run, cluster.process.serving"
 NODE = f"{EDGE}_node, cluster.node.node, cluster.owner.node_desk, cluster.judge.policy_judge"
 COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.owner.coordinator_desk"
-WALLETS = "cluster.process.ownership, cluster.cli.wallet_list, cluster.cli.book, cluster.owner.wallet_facts"
+WALLETS = (
+    "cluster.process.ownership, assent.cli.wallet_list, assent._client.records, cluster.owner.wallet_facts"
+)
 NOBODY = {"asyncio", "cryptography", "http.client", "ssl"}
 
 
 @pytest.mark.parametrize(
     ("modules", "unused"),
     [
-        ("cluster.cli.wallet_list", NOBODY | {"btclib", "ecc", "frost", "zmq"}),
+        ("assent.cli.wallet_list", NOBODY | {"btclib", "ecc", "frost", "zmq"}),
         (
             WALLETS,
             NOBODY | {"btclib", "ecc", "zmq", "importlib.metadata", "cluster.state_store", "policy.judging"},

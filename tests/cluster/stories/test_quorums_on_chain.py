@@ -11,7 +11,7 @@ import pytest
 from btclib.tx import Tx
 from worlds.world import World
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -11,7 +11,7 @@ from worlds.company import Company
 from worlds.policed import kept_policy
 from worlds.wire import Envelope
 
-from cluster.cli.commands import run
+from assent.cli.commands import run
 from cluster.letters.codec import Mouth, encode, open_letter
 from cluster.letters.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
 from cluster.process.party import opened, policies_in_force

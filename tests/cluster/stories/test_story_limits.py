@@ -11,7 +11,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
-from cluster.cli.output import foreign
+from assent.cli.output import foreign
 from cluster.coordinator import plans as makings
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
 from cluster.letters.codec import Mouth, encode

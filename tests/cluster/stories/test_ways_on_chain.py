@@ -9,7 +9,7 @@ import pytest
 from worlds.outside import Outsiderly
 from worlds.world import World
 
-from cluster.demo.regtest import RegtestChain
+from assent.demo.regtest import RegtestChain
 from cluster.devices.client_views import SigningView
 from cluster.errors import ChainError
 from cluster.letters.kinds import Cosigned

@@ -11,8 +11,8 @@ from btclib_wallet.psbt import Psbt
 from worlds.outside import Outsiderly
 from worlds.world import World
 
-from cluster.cli.psbt import _finished, _spend
-from cluster.demo.regtest import RegtestChain
+from assent.cli.psbt import _finished, _spend
+from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError, NoQuorum, UsageError
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import prepared

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from profiles.house import NOW_MS, PROFILE, profile
 
-from cluster.cli.policy.lint import read_profiles
+from assent.cli.policy.lint import read_profiles
 from policy.exposure.answers import Member, ask
 from policy.exposure.bands import cells, signs, subsets
 from policy.exposure.circumstances import MAX_CIRCUMSTANCES, circumstances_of

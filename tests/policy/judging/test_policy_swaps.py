@@ -21,7 +21,7 @@ from profiles.house import (
 from profiles.shipped import NAMES, shipped
 from worlds.values import replace
 
-from cluster.cli.policy.allow import _payee
+from assent.cli.policy.allow import _payee
 from cluster.judge.profiles import Texts
 from cluster.settings.files import profile_of_texts
 from policy.budget.clock import ClockReading

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.cli.values import amount_sats, duration_s
+from assent._client.values import amount_sats, duration_s
 from cluster.errors import UsageError
 from policy.profile.units import DURATION, RATE, SATS, SHARE, VSIZE, NotAQuantity, Unit
 

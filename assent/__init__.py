@@ -1,0 +1,1 @@
+"""Assent's application layer: the workflows, and the front ends that call them."""

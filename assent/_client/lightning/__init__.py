@@ -1,0 +1,1 @@
+"""Workflows that pay Lightning invoices by submarine swaps."""

@@ -1,0 +1,1 @@
+"""Workflows that set up, run and recover a device. They never print or prompt."""

@@ -1,0 +1,1 @@
+"""Set-up of a device by `assent start` and `assent join`."""

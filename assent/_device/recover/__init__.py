@@ -1,0 +1,1 @@
+"""Recovery of a node, coordinator, client or person from a seed phrase."""

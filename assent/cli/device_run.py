@@ -1,0 +1,179 @@
+"""`assent run` and `assent stop`: everything of this device, by one command and one passphrase."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from assent._device.program import started
+from assent.cli.call import Call, common, passphrase_options
+from cluster.errors import ConfigError, StateError, UsageError, WrongPassphrase
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
+
+__all__ = ["device_run", "in_background", "stop"]
+
+STOP_S = 20.0
+_TOLD = (signal.SIGTERM, signal.SIGINT)
+
+
+@click.command("run")
+@common
+@passphrase_options
+def device_run(call: Call) -> None:
+    """Run this device's node, and the coordinator if it has one, until told to stop (Ctrl-C or SIGTERM).
+
+    Each is a process of its own: the coordinator, which strangers reach, never has the node's share.
+    """
+    place = call.place()
+    parties = _parties(place)
+    passphrase = _passphrase(call, place)
+    secrets = [_secret(role, party, passphrase) for role, party in parties]
+    running = [
+        started(
+            [*_command(role, party), "--json", "--network", party.network],
+            secret,
+            option=option,
+        )
+        for (role, party), (option, secret) in zip(parties, secrets, strict=True)
+    ]
+    del passphrase, secrets
+    signal.signal(signal.SIGCHLD, lambda number, frame: None)  # one that is ignored would wake nobody
+    signal.pthread_sigmask(signal.SIG_BLOCK, (*_TOLD, signal.SIGCHLD))
+    try:
+        if all(map(is_ready, running)):
+            names = [role for role, _ in parties]
+            call.output.talk(f"this device runs: {', '.join(names)}")
+            call.output.give({"ready": True, "parties": names, "network": place.network}, "")
+        number = _wait(running)
+    finally:
+        codes = _end(running)
+    if number == signal.SIGINT:
+        raise KeyboardInterrupt
+    if number == signal.SIGCHLD:
+        # Told to stop one by one (`assent stop`), they end with 0.
+        raise click.exceptions.Exit(next((code if code > 0 else 1 for code in codes if code), 0))
+
+
+def _parties(place: DataDir) -> list[tuple[str, DataDir]]:
+    """What runs for this device, the coordinator first; ConfigError when nothing does."""
+    role = read_config(place).role
+    if role not in {"node", "coordinator"}:
+        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and no process runs for it")
+    below = place.beside("coordinator")
+    has_both = role == "node" and below.config_file.exists()
+    found = [*([("coordinator", below)] if has_both else []), (role, place)]
+    client = place.beside("client")
+    if has_both and client.config_file.exists() and read_config(below).door is not None:
+        found.append(("client", client))  # it answers phones
+    return found
+
+
+def _command(role: str, party: DataDir) -> list[str]:
+    if role == "client":
+        return ["serve-phones", "--datadir", str(party.root.parent)]
+    return [role, "run", "--datadir", str(party.root)]
+
+
+def _passphrase(call: Call, place: DataDir) -> bytes:
+    """The passphrase; a person may correct a wrong one, which each process would only report."""
+    if not call.passphrase.asks:
+        return call.passphrase.read()
+    passphrase, seed = call.open_seed(place)
+    seed.wipe()
+    return passphrase
+
+
+def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
+    """What a process is given, and by which option.
+
+    Strangers reach the coordinator: with the passphrase it could open the node's seed, which lies beside its own.
+    """
+    if role == "node":
+        return "--passphrase-fd", passphrase
+    try:
+        seed = unseal_seed(party, passphrase)
+    except WrongPassphrase as wrong:
+        raise WrongPassphrase(
+            f"{wrong}; if a change of it was interrupted, `assent passphrase` goes on"
+        ) from None
+    exposed = seed.expose()
+    seed.wipe()
+    return "--seed-fd", exposed
+
+
+def _wait(running: Sequence[subprocess.Popen[bytes]]) -> int:
+    """Until we are told to stop, or one of them ends; the number of the signal that said so."""
+    while all(process.poll() is None for process in running):
+        number = signal.sigwait((*_TOLD, signal.SIGCHLD))
+        if number in _TOLD:
+            return number
+    return signal.SIGCHLD
+
+
+def _end(running: Sequence[subprocess.Popen[bytes]]) -> list[int]:
+    """Their exit codes, once all have ended."""
+    for process in running:
+        if process.poll() is None:
+            process.terminate()
+    for process in running:
+        try:
+            process.wait(STOP_S)
+        except subprocess.TimeoutExpired:
+            process.kill()
+    return [process.wait() for process in running]
+
+
+def is_ready(process: subprocess.Popen[bytes]) -> bool:
+    """Whether a process that was started says so; it then says nothing more on stdout."""
+    return process.stdout is not None and b'"ready": true' in process.stdout.readline()
+
+
+def in_background(place: DataDir, passphrase: bytes) -> None:
+    """Start `assent run` so that it stays when this terminal closes; StateError when it does not come up."""
+    log = place.root / "run.log"
+    before = log.stat().st_size if log.exists() else 0
+    descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+    with os.fdopen(descriptor, "ab") as errors:
+        words = ["run", "--json", "--datadir", str(place.root), "--network", place.network]
+        process = started(words, passphrase, errors, stays=True)
+    if not is_ready(process):
+        process.wait()
+        raise StateError(
+            f"this device's processes did not start: {_last_line(log, before)} (all of it: {log})"
+        )
+
+
+def _last_line(log: Path, start: int) -> str:
+    said = log.read_bytes()[start:].decode(errors="replace").splitlines()
+    ours = [line.removeprefix("assent: ") for line in said if line.startswith("assent: ")]
+    return (ours or said or ["no word"])[0]
+
+
+@click.command()
+@common
+def stop(call: Call) -> None:
+    """Stop what `assent run` started, in the background or elsewhere."""
+    parties = _parties(call.place())
+    found = {role: process_at(party.control_socket) for role, party in parties}
+    running = {role: number for role, number in found.items() if number}
+    if not running:
+        raise UsageError("nothing of this device runs")
+    for number in running.values():
+        with suppress(ProcessLookupError):  # the end of one ends the others
+            os.kill(number, signal.SIGTERM)
+    end = time.monotonic() + STOP_S
+    while any(process_at(party.control_socket) for _, party in parties):
+        if time.monotonic() > end:
+            raise StateError(f"still running after {STOP_S:g} s: {', '.join(map(str, running.values()))}")
+        time.sleep(0.05)
+    call.output.give({"stopped": list(running)}, f"stopped: {', '.join(running)}")

@@ -1,0 +1,48 @@
+"""The end of a trip: a payment that was begun on this device goes to the network; any other is handed over."""
+
+from __future__ import annotations
+
+from assent._client.payment import settle
+from assent._client.records import book_of
+from assent._client.session import as_client
+from assent._client.state import Known, purse
+from assent.cli.call import Call
+from chain.source import ChainFault, Seen
+from cluster.errors import Misbehaviour
+from cluster.holdings.book import Book
+from cluster.holdings.payments import Begun, Payments
+from cluster.letters.kinds import Header
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+
+def finish(call: Call, about: Header, transaction: bytes) -> None:
+    """The coordinator says that this is signed; what is sent, the client fetches and verifies as ever."""
+    try:
+        txid = Seen.read(transaction).txid
+    except (ChainFault, ValueError):
+        raise Misbehaviour("the coordinator says that it is signed, and gives no transaction") from None
+    paid = _begun_here(call.place("client"), about.wallet_id, txid)
+    if paid is None:
+        call.output.talk("it is signed; the command that asked for it, given again, verifies it and goes on")
+        facts = {"state": "final", "request_id": about.request_id.hex(), "txid": txid[::-1].hex()}
+        call.output.give({**facts, "transaction": transaction.hex()}, transaction.hex())
+        return
+    call.output.talk("it is signed; sending it")
+    with (
+        as_client(call, pays=True) as client,
+        purse(call, client.party.place, paid[0], client.party) as found,
+    ):
+        settle(client, found, paid[1])
+
+
+def _begun_here(place: DataDir, wallet_id: bytes, txid: bytes) -> tuple[Known, Begun] | None:
+    if read_config(place).role != "client" or not place.coins_file(wallet_id).exists():
+        return None
+    with opened(place, "client") as party:
+        wallets = [Known.of(one) for one in book_of(party).wallets.values()]
+    for known in (one for one in wallets if one.wallet.wallet_id == wallet_id):
+        with Book.opened(place, known.wallet) as book:
+            return next(((known, one) for one in Payments(book).unfinished() if one.txid == txid), None)
+    return None

@@ -1,0 +1,82 @@
+"""How a command reaches the coordinators: through this device's running node, or as its client."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+
+from assent._client.session import ClientCall, as_client
+from assent.cli.asking import ask
+from assent.cli.call import Call
+from assent.cli.wallet_list import wallets_of
+from assent.cli.wallets import shown_wallet
+from cluster.errors import ConfigError, PeerError
+from cluster.letters.codec import decode, encode
+from cluster.letters.offline import BundleAsk, BundleTold
+from cluster.letters.states import Stage
+from cluster.owner.bundles import ErrandStands
+from cluster.process.config import read_config
+from cluster.process.device_line import now
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+
+PATIENCE_S = 30.0
+_SILENT = "no coordinator answers: does it run, and is it of a release that knows offline devices?"
+
+
+@dataclass(frozen=True, slots=True)
+class Post:
+    """`ask` gives the coordinators' best word, or raises PeerError; `wallets` are this device's finished ones."""
+
+    place: DataDir
+    roster: Roster
+    ask: Callable[[BundleAsk], BundleTold]
+    wallets: Callable[[], list[Wallet]]
+
+
+@contextmanager
+def post(call: Call) -> Iterator[Post]:
+    """Only a client needs its passphrase for it."""
+    place = call.place()
+    role = read_config(place).role
+    if role == "node":
+        roster = decode(bytes.fromhex(ask(place, {"do": "roster"}, dict[str, str])["roster"]), Roster)
+        yield Post(place, roster, partial(_by_node, place), partial(_wallets_of_node, place))
+    elif role == "client":
+        with as_client(call) as client:
+            roster = client.party.need_roster()
+            yield Post(place, roster, partial(_by_client, client), lambda: list(client.book.by_id.values()))
+    else:
+        raise ConfigError(
+            f"{place.path}: this is a {role}'s data directory; a node or a client carries bundles"
+        )
+
+
+def _by_node(place: DataDir, asked: BundleAsk) -> BundleTold:
+    stands = ask(place, {"do": "bundle-ask", "ask": encode(asked).hex()}, ErrandStands)
+    end = time.monotonic() + PATIENCE_S
+    while not stands.is_done and time.monotonic() < end:
+        time.sleep(0.05)
+        stands = ask(place, {"do": "bundle-told", "errand": stands.errand}, ErrandStands)
+    if not stands.told:
+        raise PeerError(_SILENT)
+    return decode(bytes.fromhex(stands.told), BundleTold)
+
+
+def _by_client(client: ClientCall, asked: BundleAsk) -> BundleTold:
+    with client.line() as line:
+        courier = line.client.courier
+        line.say(line.client.carry(asked, now(), os.urandom(32)))
+        line.wait(lambda: courier.is_done, PATIENCE_S)
+    if courier.told is None:
+        raise PeerError(_SILENT)
+    return courier.told
+
+
+def _wallets_of_node(place: DataDir) -> list[Wallet]:
+    return [shown_wallet(place, one.name)[0] for one in wallets_of(place) if one.stage == Stage.COMPLETE]

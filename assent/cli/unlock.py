@@ -1,0 +1,60 @@
+"""`assent unlock` and `assent lock`: pay at this terminal without a passphrase, for a while."""
+
+from __future__ import annotations
+
+import os
+
+import click
+
+from assent._client.values import duration_s
+from assent.cli.asking import ask_node, owner_of
+from assent.cli.call import Call, common, passphrase_options
+from cluster.errors import UsageError
+from cluster.owner.proofs import proof_of
+from cluster.owner.sessions import LONGEST_MS, token_digest
+from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
+
+__all__ = ["lock", "unlock"]
+
+
+@click.command()
+@common
+@passphrase_options
+@click.option("--for", "life", default="15m", show_default=True, help="How long, an hour at most.")
+def unlock(call: Call, *, life: str) -> None:
+    """Let this terminal ask for payments without the passphrase, until the time is over, `assent lock` or a restart.
+
+    The policies judge each payment as ever. The owner's yes may come from here too, where a tier of this node's policy
+    says `unlocked: true`; every other yes, a new wallet and a looser policy want the passphrase each time.
+    """
+    place, life_ms = call.place(), duration_s(life, "--for") * 1000
+    path = token_file(place)
+    if path is None:
+        raise UsageError("this unlocks a terminal, and there is none: scripts use --passphrase-file")
+    if life_ms > LONGEST_MS:
+        raise UsageError("--for: an hour at most")
+    challenge = ask_node(place, {"do": "session-challenge"})["challenge"]
+    token = os.urandom(TOKEN_BYTES)
+    request = {
+        "do": "unlock",
+        "digest": token_digest(token).hex(),
+        "life_ms": life_ms,
+        "challenge": challenge,
+    }
+    ask_node(place, proof_of(request, owner_of(call, place)))
+    keep_token(path, token)
+    pays = place.beside("client").config_file.exists()
+    may = "ask for payments" if pays else "say yes to payments, where the policy takes that,"
+    call.output.give({"unlocked_s": life_ms // 1000}, f"this terminal may {may} for {life}")
+
+
+@click.command()
+@common
+def lock(call: Call) -> None:
+    """Lock every unlocked terminal of this device."""
+    place = call.place()
+    ask_node(place, {"do": "lock"})
+    path = token_file(place)
+    if path is not None:
+        path.unlink(missing_ok=True)
+    call.output.give({"locked": True}, "locked")

@@ -1,0 +1,60 @@
+"""`assent wallets`: what is often asked, and so loads no more than it needs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+from msgspec.structs import replace
+
+from assent.cli.call import Call, common
+from cluster.owner.answers import NodeWallet, WalletShown
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+
+__all__ = ["wallets", "wallets_of"]
+
+
+@click.command()
+@common
+def wallets(call: Call) -> None:
+    """List the wallets known here."""
+    place = call.place()
+    role = read_config(place).role
+    found = _on_record(place, role) if role in {"client", "person"} else wallets_of(place)
+    none = "no wallet here yet" + (
+        "; `assent wallet take` gets those of the cluster" if role == "client" else ""
+    )
+    call.output.give({"wallets": found}, "\n".join(map(_line, found)) or none)
+
+
+def wallets_of(place: DataDir) -> Sequence[WalletShown]:
+    """The wallets of a running node or coordinator."""
+    from assent.cli.asking import ask
+
+    if read_config(place).role == "node":
+        return ask(place, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
+    return ask(place, {"do": "wallets"}, dict[str, list[WalletShown]])["wallets"]
+
+
+def _on_record(place: DataDir, role: str) -> list[WalletShown]:
+    """The wallets of a device that has no running process."""
+    from assent._client.records import book_of
+    from cluster.owner.wallet_facts import wallet_facts
+    from cluster.process.party import opened
+
+    with opened(place, role) as party:
+        if role == "client":
+            known = ((name, one.wallet, one.stage) for name, one in book_of(party).wallets.items())
+            return [
+                replace(wallet_facts(wallet, stage), name=name) for name, wallet, stage in known if wallet
+            ]
+        from cluster.devices.person_book import PersonBook
+
+        return [wallet_facts(one, "complete") for one in PersonBook.of(party.standing).wallets.values()]
+
+
+def _line(one: WalletShown) -> str:
+    """One wallet: how many sign of how many, node or not, and how."""
+    scheme, more = one.scheme.partition(" ")[0], f"; leaves: {', '.join(one.leaves)}" if one.leaves else ""
+    return f"{one.name}: {one.t} of {one.cosigners}, {scheme}, {one.network}, {one.stage}{more}"

@@ -1,0 +1,1 @@
+"""The front end that serves the wallet requests of phones."""

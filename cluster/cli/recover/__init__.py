@@ -1,1 +1,0 @@
-"""The commands that bring a node or a coordinator back from words, copies and stores."""

@@ -1,0 +1,116 @@
+"""More addresses than wallets look ahead: the command says what leads on, and everybody who is told follows."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from btclib_wallet.psbt import Psbt
+from worlds.homely import AT_NODE, PASS, Home
+from worlds.spends import STRANGER
+
+from assent._client.derivations import placed
+from assent.cli.call import Call
+from assent.cli.commands import run
+from assent.cli.output import Output
+from cluster.node.owner_words import AddressesUsed
+from cluster.process.party import opened
+from cluster.records.journal import AddressKept
+from cluster.storage.datadir import DataDir
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
+
+POLICY = """\
+schema: 1
+name: any
+network: regtest
+limits:
+  fee: {max: 5_000sat, max_share: unlimited}
+  amount: {sent: unlimited}
+  velocity: unlimited
+tiers:
+  - {name: any, when: {pays_only: anyone}, then: approve}
+"""
+AT_CLIENT = ("--datadir", "client")
+
+
+@pytest.fixture
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
+    monkeypatch.chdir(tmp_path)
+    return Home.make(tmp_path, POLICY)
+
+
+def address(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, dict[str, object], str]:
+    capsys.readouterr()
+    code = run(["address", *words, "--json"])
+    out, err = capsys.readouterr()
+    return code, json.loads(out), err
+
+
+def test_a_client_goes_on_after_a_thousand_addresses(
+    home: Home, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home.lay_down_client()
+    with opened(DataDir(tmp_path / "client", "regtest"), "client") as party:
+        party.remember(AddressKept(1, 999), wallet_id=home.wallet.wallet_id)
+    code, _, said = address(capsys, "--new", *AT_CLIENT)
+    assert code == 2
+    way = said.partition("say so: assent ")[2].split()
+    assert way == ["address", "--used", "1000"]
+    assert run([*way, *AT_CLIENT]) == 0
+    code, found, _ = address(capsys, "--new", *AT_CLIENT)
+    assert (code, found["index"]) == (0, 1000)
+    assert found["address"] == home.wallet.public.address(WalletPath(0, 1000))
+    code, _, said = address(capsys, "--used", "21001", *AT_CLIENT)
+    assert (code, "at most 20_000 are added" in said) == (2, True)
+    assert address(capsys, "--used", "5", *AT_CLIENT)[1]["looked_for"] == [2000, 1000]  # it never goes back
+    # As after a recovery: what others know to be used is not handed out again.
+    assert address(capsys, "--used", "7000", "--used-change", "40", *AT_CLIENT)[1]["looked_for"] == [
+        8000,
+        1040,
+    ]
+    assert address(capsys, "--new", *AT_CLIENT)[1]["index"] == 7000
+
+
+def test_a_node_follows_its_owner_and_a_coordinator_as_many_nodes_as_sign(
+    home: Home, capsys: pytest.CaptureFixture[str]
+) -> None:
+    world, wallet_id = home.world, home.wallet.wallet_id
+    with home.running():
+        assert address(capsys, "--used", "1500", *AT_NODE, "--passphrase-file", "bad")[0] == 7
+        assert address(capsys, "--index", "1500", *AT_NODE)[0] == 2
+        code, said, _ = address(capsys, "--used", "1500", *AT_NODE, *PASS)
+        assert (code, said["next_receive"], said["looked_for"]) == (0, 1500, [2500, 1000])
+        assert address(capsys, "--index", "1500", *AT_NODE)[0] == 0
+        assert address(capsys, "--used", "21501", *AT_NODE, *PASS)[0] == 3
+    world.restart("node0")
+    assert world.node("node0").keygen.wallets[wallet_id].next_indexes == (1500, 0)
+    world.run(ms=20_000)
+    assert world.coordinator.keygen.wallets[wallet_id].next_indexes == (0, 0), "one node may lie"
+    world.answer("node1", AddressesUsed(wallet_id, 1200, 0))
+    assert world.run(lambda: world.coordinator.keygen.wallets[wallet_id].next_indexes == (1200, 0))
+
+
+@pytest.mark.slow
+def test_a_coin_far_ahead_that_names_no_place_is_signed(
+    home: Home, capsys: pytest.CaptureFixture[str]
+) -> None:
+    wallet, world = home.wallet, home.world
+    coins = [Coin(OutPoint(bytes([n]) * 32, 0), 50_000, WalletPath(0, i)) for n, i in enumerate((7, 3000))]
+    full = build_psbt(wallet.public, coins=coins, payments=[Payment(STRANGER, 97_000)], fee_sats=3_000)
+    document = Psbt.parse(full)
+    for one in document.inputs:
+        one.taproot_hd_key_paths, one.taproot_internal_key = {}, b""
+    bare = bytes(document.serialize())
+    call = Call(Output(as_json=False), None, None)
+    psbt = placed(call, wallet, bare)
+    assert "more addresses" in capsys.readouterr().err
+    assert [coin.path for coin in read_spend(psbt, wallet.public).inputs] == [
+        WalletPath(0, 7),
+        WalletPath(0, 3000),
+    ]
+    assert placed(call, wallet, psbt) == psbt
+    assert placed(call, wallet, full) == full
+    assert placed(call, wallet, b"psbt\xff") == b"psbt\xff"
+    view = world.request(wallet, psbt)
+    assert world.run(lambda: view.final is not None)

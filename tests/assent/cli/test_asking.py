@@ -1,0 +1,60 @@
+"""What a command makes of an answer that a process of another release gave."""
+
+from __future__ import annotations
+
+import threading
+from pathlib import Path
+
+import pytest
+
+from assent.cli.asking import ask
+from assent.cli.commands import run
+from cluster.errors import PeerError
+from cluster.owner.answers import Complaint, CoordinatorStatus
+from cluster.process.control_socket import ControlServer, Reply
+from cluster.storage.datadir import DataDir
+
+STATUS = CoordinatorStatus(
+    "coordinator", "home", "regtest", 1, "00", (), (), {}, (Complaint("a", "b", 1),), ()
+)
+
+
+def answered(place: DataDir, reply: Reply) -> CoordinatorStatus:
+    server, done = ControlServer(place.control_socket, lambda request: reply), threading.Event()
+
+    def serve() -> None:
+        while not done.wait(0.002):
+            server.service()
+
+    thread = threading.Thread(target=serve)
+    thread.start()
+    try:
+        return ask(place, {"do": "status"}, CoordinatorStatus)
+    finally:
+        done.set()
+        thread.join()
+        server.close()
+
+
+def test_new_fields_are_passed_over_and_later_ones_may_be_missing(tmp_path: Path) -> None:
+    (tmp_path / "pass").write_text("correct horse")
+    (tmp_path / "pass").chmod(0o600)
+    words = (
+        "--datadir",
+        str(tmp_path / "c"),
+        "--kdf-memory",
+        "19",
+        "--passphrase-file",
+        str(tmp_path / "pass"),
+    )
+    listen = ("--listen", "tcp://127.0.0.1:9")
+    assert (
+        run(["init", "--role", "coordinator", "--name", "home", "--network", "regtest", *listen, *words]) == 0
+    )
+    place = DataDir(tmp_path / "c", "regtest")
+    assert answered(place, STATUS) == STATUS
+    plain = {name: getattr(STATUS, name) for name in STATUS.__struct_fields__}
+    assert answered(place, {**plain, "tomorrow": [1]}) == STATUS
+    assert answered(place, {name: value for name, value in plain.items() if name != "traffic"}) == STATUS
+    with pytest.raises(PeerError, match=r"makes no sense: .*`records`"):
+        answered(place, {name: value for name, value in plain.items() if name != "records"})

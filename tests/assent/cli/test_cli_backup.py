@@ -1,0 +1,204 @@
+"""`assent backup` at a node and at a client that have several wallets: whose copy it shows, and which it takes."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import chdir
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+from worlds.homely import PASS, Home
+
+from assent._device.anchors import anchor_beside
+from assent.cli.commands import run
+from cluster.letters.codec import decode, encode
+from cluster.process.config import read_config
+from cluster.process.party import opened, unseal_seed
+from cluster.records.journal import RosterKept, read
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import Backup, OtherWallet, made_ms_in, read_backup, write_backup
+from cluster.wallets.charter import Charter, LeafPlan
+
+PARTIES = ("node0", "client")
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
+    """A running node and a client, and their wallets `vault` and `savings`, a leaf of which names `vault`."""
+    root = tmp_path_factory.mktemp("home")
+    with chdir(root):
+        made = Home.make(root, "")
+        key = made.wallet.public.key.key.public_key
+        made.world.leaves = (LeafPlan("other", "frost", (), 0, 0, 900, made.wallet.wallet_id, key),)
+        made.world.make_wallet(1, "savings")
+        made.world.run(ms=2_000)
+        with opened(DataDir(root / "client", "regtest")) as party:
+            party.remember(RosterKept(made.world.now.wall_ms, encode(made.world.roster)))
+            party.store.append(made.world.seats["client"].disk)
+        with made.running():
+            yield made
+
+
+@pytest.fixture
+def told(home: Home, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Gives `assent backup` at a party, and what it printed."""
+    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
+
+    def tell(party: str, *words: str, code: int = 0) -> dict[str, Any]:
+        capsys.readouterr()
+        assert run(["backup", *words, "--datadir", party, "--json"]) == code
+        out, err = capsys.readouterr()
+        assert "Traceback" not in err
+        found = json.loads(out)
+        assert isinstance(found, dict)
+        return found
+
+    return tell
+
+
+@pytest.mark.parametrize("party", PARTIES)
+def test_which_of_several_wallets_is_asked_for_by_name(told: Any, party: str) -> None:
+    error = told(party, "show", code=2)["error"]
+    assert error["text"] == "say which wallet: vault, savings"
+    for name in ("vault", "savings"):
+        assert told(party, "show", "--wallet", name)["wallet"] == name
+
+
+def other_charter(exact: bytes) -> bytes:
+    """The same keys with a leaf more: other addresses."""
+    charter = decode(exact, Charter)
+    return encode(replace(charter, leaves=(*charter.leaves, LeafPlan("late", "pk", (0,), 1, older=144))))
+
+
+def other_roster(exact: bytes) -> bytes:
+    """A coordinator at another address."""
+    roster = decode(exact, Roster)
+    return encode(
+        replace(roster, coordinators=(replace(roster.coordinators[0], endpoint="tcp://10.0.0.9:9"),))
+    )
+
+
+def altered(part: str, backup: Backup) -> Backup:
+    """A copy in which somebody changed this part, and then made all of it fit."""
+    if part == "charter":
+        return replace(backup, charter=other_charter(backup.charter))
+    if part == "roster":
+        return replace(backup, roster=other_roster(backup.roster))
+    [vault] = backup.others
+    return replace(backup, others=(OtherWallet(other_charter(vault.charter), vault.recovery_data),))
+
+
+@pytest.mark.parametrize("party", PARTIES)
+def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, party: str) -> None:
+    """Also one from the ceremony, which has no acknowledgements yet."""
+    backup, _ = read_backup(told(party, "show", "--wallet", "savings")["backup"].encode())
+    assert len(backup.acks) == 3
+    early, copy = replace(backup, acks=()), tmp_path / "copy"
+    for whole in (backup, early):
+        copy.write_bytes(write_backup(whole))
+        assert told(party, "check", str(copy))["whole"]
+    for part in ("charter", "roster", "other wallet"):
+        copy.write_bytes(write_backup(altered(part, early)))
+        error = told(party, "check", str(copy), code=3)["error"]
+        assert "this copy differs from what is kept here; make a new one" in error["text"], part
+    copy.write_bytes(write_backup(replace(backup, acks=backup.acks[::-1])))
+    assert "acknowledgements are not those" in told(party, "check", str(copy), code=3)["error"]["text"]
+
+
+@pytest.mark.slow
+def test_a_node_comes_back_with_all_wallets_of_one_print(
+    home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The print of `savings`, a leaf of which names `vault`."""
+    printed, sheet = tmp_path / "printed.txt", tmp_path / "sheet"
+    printed.write_text("\n".join(told("node0", "show", "--wallet", "savings", "--qr")["qr"]))
+    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
+    sheet.chmod(0o600)
+    words = ("--name", "node0", "--backup", str(printed), "--words-file", str(sheet), "--yes")
+    place = ("--datadir", str(tmp_path / "again"), "--kdf-memory", "19", *PASS)
+    assert run(["recover", *words, *place, "--next-receive", "7", "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["wallets"] == ["vault", "savings"]
+    with opened(DataDir(tmp_path / "again", "regtest"), "node") as party:
+        used = [one.wallet_id for one in party.records if one.kind == "used"]
+        assert used == [one.wallet_id for one in party.records if one.kind == "wallet"]
+        assert len(used) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("form", ["file", "codes"])
+def test_a_backup_stands_for_the_file_of_the_roster(
+    home: Home, told: Any, capsys: pytest.CaptureFixture[str], form: str
+) -> None:
+    shown = told("node0", "show", "--wallet", "vault", "--qr")
+    text = shown["backup"] if form == "file" else "\n".join(shown["qr"])
+    for copy, code in ((text, 0), (text[: len(text) // 2], 3)):
+        Path("copy").write_text(copy)
+        assert run(["roster", "show", "copy", "--json"]) == code
+        out = json.loads(capsys.readouterr().out)
+        if code:
+            assert out["error"]["text"].startswith("copy: ")
+        else:
+            assert [node["name"] for node in out["nodes"]] == list(home.world.node_names)
+
+
+def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
+    home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Without that line the file is one of release 1."""
+    shown = told("node0", "show", "--wallet", "vault")["backup"]
+    [line] = [line for line in shown.splitlines() if '"made"' in line]
+    day = line.split('"')[3]
+    assert abs(made_ms_in(shown.encode()) - home.world.now.wall_ms) < 2 * 86_400_000
+    older = shown.replace(f",\n{line}", "")
+    assert read_backup(older.encode())[0] == read_backup(shown.encode())[0]
+    assert made_ms_in(older.encode()) == 0
+
+    sheet, born = tmp_path / "sheet", []
+    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
+    sheet.chmod(0o600)
+    for name, text in (("new", shown), ("old", older)):
+        (tmp_path / f"{name}.json").write_text(text)
+        words = (
+            "--name",
+            "node0",
+            "--backup",
+            str(tmp_path / f"{name}.json"),
+            "--words-file",
+            str(sheet),
+            "--yes",
+        )
+        assert (
+            run(["recover", *words, "--datadir", str(tmp_path / name), "--kdf-memory", "19", *PASS, "--json"])
+            == 0
+        )
+        with opened(DataDir(tmp_path / name, "regtest"), "node") as party:
+            born.append([read(one) for one in party.records if one.kind == "wallet-born"])
+    capsys.readouterr()
+    [[entry], nothing] = born
+    assert nothing == []
+    assert datetime.fromtimestamp(entry.made_ms / 1000, UTC).date().isoformat() == day
+
+
+def test_a_node_that_comes_back_without_an_anchor_says_what_to_type(
+    home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    copy, sheet, place = tmp_path / "copy.json", tmp_path / "sheet", DataDir(tmp_path / "ann's #2", "regtest")
+    copy.write_text(told("node0", "show", "--wallet", "vault")["backup"])
+    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
+    sheet.chmod(0o600)
+    place.root.mkdir(mode=0o700)
+    (place.root / "regtest.anchor").write_text("of its earlier life")
+    words = ("--name", "node0", "--backup", str(copy), "--words-file", str(sheet), "--yes")
+    assert run(["recover", *words, "--datadir", str(place.root), "--kdf-memory", "19", *PASS]) == 0
+    assert not read_config(place).anchor
+    command = capsys.readouterr().err.splitlines()[-1].partition(": ")[2]
+    subprocess.run(["/bin/sh", "-c", command], check=True)
+    assert read_config(place).anchor == str(place.root / "regtest-2.anchor")
+    place.root.chmod(0o770)
+    assert not anchor_beside(place), "others could put an older one back"

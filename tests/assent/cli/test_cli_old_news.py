@@ -1,0 +1,61 @@
+"""A command that asks again first gets the letters that the coordinator kept for its client meanwhile."""
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from worlds.spends import payment
+from worlds.wire import honest
+from worlds.world import ScriptedJudge, World
+
+from assent.cli.output import Output
+from assent.cli.sign import ask
+from cluster.devices.device import REPEAT_MS
+from cluster.errors import Waiting
+from cluster.letters.kinds import Decision
+from cluster.node.owner_words import Answer
+
+
+def asked_again(*, is_signed):
+    """One node approves and two ask their owners; the client is away from its request until it asks again."""
+
+    def judge(name):
+        return ScriptedJudge(
+            name, lambda _, said: Decision.APPROVE if said or name == "node0" else Decision.ASK
+        )
+
+    world, kept = World(judges=judge), []
+    wallet = world.make_wallet()
+    world.hook = lambda letter: kept.append(letter) or [] if letter.addressee == "client" else [letter]
+    world.run(ms=2 * REPEAT_MS)  # it asks who is there, and that answer is kept too
+    first = world.request(wallet, payment(wallet))
+    world.run(ms=500)
+    if is_signed:
+        world.answer("node1", Answer(first.subject.request_id, True))
+        world.run(ms=500)
+    world.hook = honest
+    world.restart("client")
+
+    def wait(until, timeout_s):
+        for letter in kept:
+            world.deliver(letter)
+            if until():
+                return
+        assert world.run(until, ms=timeout_s * 1000)
+
+    line = SimpleNamespace(client=world.client, wait=wait, silence="")
+    client = SimpleNamespace(
+        party=SimpleNamespace(need_roster=lambda: world.roster),
+        call=SimpleNamespace(output=Output(as_json=False)),
+        line=lambda: nullcontext(line),
+    )
+    return ask(client, first.subject, first.asked, 10, 60, offline=True)[0]
+
+
+def test_an_old_status_sends_nobody_to_the_safe_again():
+    assert asked_again(is_signed=True).final is not None
+
+
+def test_a_request_that_still_lacks_approvals_does():
+    with pytest.raises(Waiting, match="it waits for an offline device"):
+        asked_again(is_signed=False)

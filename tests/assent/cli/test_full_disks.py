@@ -1,0 +1,49 @@
+"""A disk that takes nothing more: one clear line, exit code 3, and nothing half-made in the way of another try."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+ASSENT = [sys.executable, "-c", "from assent.cli import main; main()"]
+INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-memory", "19"]
+
+
+def said(done: subprocess.CompletedProcess[str]) -> str:
+    """The one line of a failure of the machine."""
+    lines = done.stderr.splitlines()
+    assert done.returncode == 3, done
+    assert lines[-1].startswith("assent: "), done
+    assert "bug" not in done.stderr
+    return lines[-1]
+
+
+@pytest.mark.parametrize(
+    "words", [["--help"], ["policy", "lint", "home.yaml"], ["policy", "lint", "home.yaml", "--json"]]
+)
+def test_what_is_printed_may_meet_a_full_disk(words: list[str], tmp_path: Path) -> None:
+    profile = Path(__file__).parents[3] / "configs" / "home.yaml"
+    (tmp_path / "home.yaml").write_bytes(profile.read_bytes())
+    with open("/dev/full", "w") as full:
+        done = subprocess.run(
+            [*ASSENT, *words], stdout=full, stderr=subprocess.PIPE, text=True, check=False, cwd=tmp_path
+        )
+    assert said(done) == "assent: standard output: no space left on device"
+
+
+@pytest.mark.parametrize("blocks", [0, 1, 8])
+def test_an_init_that_found_no_room_can_be_given_again(blocks: int, tmp_path: Path) -> None:
+    (tmp_path / "pass").write_text("correct horse\n")
+    (tmp_path / "pass").chmod(0o600)
+    words = [*ASSENT, *INIT, "--passphrase-file", "pass"]
+    # No file may be larger, which to the program is as good as a full disk.
+    limited = ["sh", "-c", f'ulimit -f {blocks}; exec "$@"', "sh", *words]
+    said(subprocess.run(limited, capture_output=True, text=True, check=False, cwd=tmp_path))
+    assert [file for file in (tmp_path / "home").rglob("*") if file.is_file()] == []
+    done = subprocess.run(words, capture_output=True, text=True, check=False, cwd=tmp_path)
+    assert done.returncode == 0, done.stderr

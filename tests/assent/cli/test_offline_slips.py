@@ -1,0 +1,36 @@
+"""What keeps an owner from slipping between the online and the offline device."""
+
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+from assent._client.verdicts import Verdicts, tell_news
+from assent.cli.offline.pairing_relay import file_for
+from assent.cli.offline.prompts import AtTheDevice
+from cluster.devices.client_views import NodeView
+from cluster.letters.kinds import NO_ID, Decision, Verdict
+from cluster.requests.subject import request_number
+
+
+def test_the_number_is_shown_once_and_before_any_yes():
+    asks = Verdict(Decision.ASK, ("policy-ask",), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0)
+    view = SimpleNamespace(nodes={}, subject=SimpleNamespace(request_id=NO_ID))
+    verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode)), []
+    for node in (b"home", b"phone"):
+        view.nodes[node] = NodeView("online", asks)
+        tell_news(SimpleNamespace(talk=told.append), verdicts, view)
+        assert sum(request_number(NO_ID) in line for line in told) == 1
+
+
+def test_the_meetings_file_has_the_name_of_a_lone_offline_device():
+    assert file_for(("safe",)) == "to-safe.bundle"
+    assert file_for(()) == file_for(("bank", "cellar")) == "to-offline.bundle"
+
+
+@pytest.mark.parametrize(("last", "agrees"), [("Office  merry", True), ("west chaos", False)])
+def test_wrong_pool_words_are_warned_of_before_the_pool_is_burned(last, agrees):
+    told = []
+    with CliRunner().isolation(input=f"office mery\noffice\n{last}\n"):
+        assert AtTheDevice.pool_words(SimpleNamespace(tell=told.append), "office merry") is agrees
+    assert [line.rpartition("burned: ")[2] for line in told] == ["2", "1"]

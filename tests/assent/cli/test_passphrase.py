@@ -1,0 +1,104 @@
+"""`assent passphrase`: one new passphrase for all parties of a device, and never none that opens them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from assent._device.joining.device import Device
+from assent.cli import passphrase
+from assent.cli.commands import run
+from cluster.errors import WrongPassphrase
+from cluster.keys.sealed import MINIMUM_COST
+from cluster.keys.seed import Seed
+from cluster.process.config import BESIDE
+from cluster.process.party import unseal_seed
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+
+OLD, NEW, SEED = b"old horse", b"new horse", bytes(range(32))
+CHANGE = ("--datadir", "home", "--kdf-memory", "19", "--new-passphrase-file", "new")
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataDir:
+    """The node of a first device, with its coordinator and client below it."""
+    monkeypatch.chdir(tmp_path)
+    for name, text in {"old": OLD, "new": NEW, "bad": b"another horse"}.items():
+        write_private(tmp_path / name, text + b"\n")
+    place = DataDir(tmp_path / "home", "regtest")
+    device = Device(place, "node", "home", Seed(SEED), OLD, MINIMUM_COST)
+    place.create()
+    device.make()
+    device.make("coordinator", listen="tcp://127.0.0.1:9")
+    device.make("client")
+    return place
+
+
+def changed(by: str = "old") -> int:
+    return run(["passphrase", *CHANGE, "--passphrase-file", by])
+
+
+def opened_by(place: DataDir) -> set[bytes]:
+    """Which of the two passphrases open a party, always to the same seed."""
+    found = set()
+    for known in (OLD, NEW):
+        try:
+            seed = unseal_seed(place, known)
+        except WrongPassphrase:
+            continue
+        root, role = place.root, place.root.name
+        assert seed.expose() == (Seed(SEED).beside(role).expose() if role in BESIDE else SEED), root
+        found.add(known)
+    return found
+
+
+def parties(node: DataDir) -> list[DataDir]:
+    return [node, *map(node.beside, BESIDE)]
+
+
+def test_the_new_one_opens_all_parties_and_the_old_one_none(node: DataDir) -> None:
+    assert changed() == 0
+    assert [opened_by(one) for one in parties(node)] == [{NEW}] * 3
+    assert {one.seed_file.stat().st_mode & 0o777 for one in parties(node)} == {0o600}
+    assert changed() == 7, "the old one is nobody's any more"
+
+
+def test_a_wrong_old_one_or_the_same_again_changes_nothing(
+    node: DataDir, capsys: pytest.CaptureFixture[str]
+) -> None:
+    before = [one.seed_file.read_bytes() for one in parties(node)]
+    assert changed("bad") == 7
+    assert "wrong passphrase" in capsys.readouterr().err
+    write_private(Path("new"), OLD)
+    assert changed() == 2
+    assert "nothing was changed" in capsys.readouterr().err
+    assert [one.seed_file.read_bytes() for one in parties(node)] == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("after", [0, 1, 2])
+def test_after_a_power_cut_in_the_middle_the_same_command_goes_on(
+    node: DataDir, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], after: int
+) -> None:
+    written: list[Path] = []
+
+    def cut(path: Path, data: bytes) -> None:
+        if len(written) == after:
+            raise KeyboardInterrupt
+        written.append(path)
+        write_private(path, data)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(passphrase, "write_private", cut)
+        assert changed() == 130
+    found = [opened_by(one) for one in parties(node)]
+    assert all(len(one) == 1 for one in found)
+    assert found[0] == {OLD}, "the node's comes last"
+    assert sum(one == {NEW} for one in found) == after
+    if after:
+        assert run(["run", "--datadir", "home", "--passphrase-file", "old"]) == 7
+        assert "`assent passphrase` goes on" in capsys.readouterr().err
+    assert changed() == 0
+    assert [opened_by(one) for one in parties(node)] == [{NEW}] * 3

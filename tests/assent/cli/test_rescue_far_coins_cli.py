@@ -1,0 +1,98 @@
+"""An address that `assent address` itself handed out after 900 payments; its coin cannot be rescued."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from worlds.homely import PASS, Home
+from worlds.spends import RESCUE, STRANGER
+
+from assent.cli.commands import run
+from cluster.letters.codec import encode
+from cluster.node.owner_words import Answer
+from cluster.process.party import opened
+from cluster.records.journal import (
+    CharterKept,
+    FinalKept,
+    RequestKept,
+    RosterKept,
+    WalletComplete,
+    WalletKept,
+)
+from cluster.storage.datadir import DataDir
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+pytestmark = pytest.mark.slow
+
+POLICY = """\
+schema: 1
+name: granted
+network: regtest
+limits:
+  fee: {max: 5_000sat, max_share: unlimited}
+  amount: {sent: unlimited}
+  velocity: unlimited
+tiers:
+  - name: rent
+    when: {pays_only: anyone}
+    then: ask
+"""
+
+
+def client_that_spent_at_900(root: Path) -> None:
+    made = Home.make(root, POLICY)
+    world, wallet, now_ms = made.world, made.wallet, made.world.now.wall_ms
+    [view] = world.client.keygen.values()
+    charter = encode(view.charter)
+    coin = Coin(OutPoint(b"\x07" * 32, 0), 100_000, WalletPath(0, 900))
+    psbt = build_psbt(
+        wallet.public,
+        coins=[coin],
+        payments=[Payment(STRANGER, 40_000)],
+        fee_sats=500,
+        change=WalletPath(1, 0),
+    )
+    paid = world.request(wallet, psbt)
+    world.run(ms=2_000)
+    for name in ("node1", "node2"):
+        world.answer(name, Answer(paid.subject.request_id, True))
+    assert world.run(lambda: paid.signed is not None)
+    assert paid.signed is not None
+    assert paid.final is not None
+    final = FinalKept(
+        now_ms,
+        paid.subject.request_id,
+        paid.signed.signatures,
+        paid.signed.signers,
+        paid.final.tx,
+        *paid.subject.next_indexes,
+    )
+    with opened(DataDir(root / "client", "regtest")) as party:
+        party.remember(RosterKept(now_ms, encode(world.roster)))
+        party.remember(
+            CharterKept(now_ms, view.request, charter), WalletKept(now_ms, charter, wallet.recovery_data),
+            WalletComplete(now_ms, view.acks), RequestKept(now_ms, paid.request), final, wallet_id=wallet.wallet_id,
+        )  # fmt: skip
+
+
+@pytest.mark.parametrize("indexes", [(3,), (1_500,), (3, 1_500)], ids=str)
+def test_a_coin_at_an_address_that_was_handed_out_can_be_rescued(
+    indexes: tuple[int, ...],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    client_that_spent_at_900(tmp_path)
+    coins = []
+    for i, index in enumerate(indexes):
+        capsys.readouterr()
+        assert run(["address", "--datadir", "client", "--index", str(index)]) == 0
+        coins += ["--coin", f"{bytes([i + 1]).hex() * 32}:0,{capsys.readouterr().out.strip()},50_000sat"]
+    to = ["--to", f"script:{RESCUE.hex()}", "--fee-rate", "2sat/vB", "--timeout", "1s"]
+    code = run(["rescue", "--datadir", "client", *coins, *to, *PASS])
+    said = capsys.readouterr().err
+    assert code != 2, (
+        said
+    )  # 2: refused before anybody is asked; here no coordinator answers, which is another code
