@@ -26,14 +26,14 @@ from bench.process import resident_mib
 from bench.table import Cell, Table
 from cluster.keys.sealed import passphrase_bytes
 from cluster.keys.seed import Keys
-from cluster.letters.kinds import SignedLetter
 from cluster.machine.step import Now
+from cluster.messages.kinds import SignedLetter
 from cluster.node.node import Node
 from cluster.node.vault import Vault
 from cluster.process.party import Party, opened, unseal_seed
 from cluster.process.serving_node import policy_judge
-from cluster.records.chain import Body, Record
 from cluster.records.journal import RequestKept, SignedKept, note, read
+from cluster.records.log import Body, Record
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

@@ -15,7 +15,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
-from cluster.process.device_line import ClientLine, now
+from cluster.process.device_connection import ClientLine, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet

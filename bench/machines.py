@@ -15,7 +15,7 @@ from worlds.world import World
 from bench.crypto import Rivals, deal
 from bench.measure import interleaved
 from bench.table import Cell, Table
-from cluster.letters.codec import forget_checked
+from cluster.messages.codec import forget_checked
 from cluster.wallets.wallet import Wallet
 from curve import tweaked_key
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
-from profiles.house import NOW_MS, coin, facts, output, spend
-from profiles.house import change as change_output
+from profiles.harness import NOW_MS, coin, facts, output, spend
+from profiles.harness import change as change_output
 
 from bench.measure import interleaved
 from bench.table import Table

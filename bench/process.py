@@ -33,7 +33,7 @@ STEPS = (
     ("+ policy", f"{SIGNER}; import policy"),
     (
         "+ a node's runtime",
-        f"{SIGNER}; import policy, assent.cli.run, cluster.process.serving_node, cluster.owner.node_desk",
+        f"{SIGNER}; import policy, assent.cli.run, cluster.process.serving_node, cluster.admin.node_handler",
     ),
 )
 PROBE = """

@@ -13,8 +13,8 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from bench.table import Table
-from cluster.holdings.book import Book
-from cluster.holdings.sync import follow
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, Payment, PublicWallet, WalletPath
 from taproot.choose import Terms, pay
 

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Ping
 from btclib.tx import Tx
 
-from chain.dial import Dialer
-from chain.line import Address, Line, believed
+from chain.connection import Address, Line, believed
+from chain.connector import Dialer
 from chain.source import ChainFault, Seen
 from taproot import Network
 

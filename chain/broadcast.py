@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Message, Reject, TxPayload
 from btclib.tx import Tx
 
-from chain.line import Address, Line, believed
+from chain.connection import Address, Line, believed
 from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
 
 EVIDENCE_WAIT_S = 30.0

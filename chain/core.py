@@ -14,11 +14,11 @@ from statistics import median
 from typing import Any
 
 from chain.blocks import transactions
-from chain.dial import DIRECT, Dialer
+from chain.connection import believed
+from chain.connector import DIRECT, Dialer
 from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import Server
-from chain.line import believed
 from chain.rpc_transport import transport_for
 from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
 from taproot import Network

@@ -9,8 +9,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from chain.dial import Dialer
-from chain.line import Address
+from chain.connection import Address
+from chain.connector import Dialer
 from chain.seeds import found
 from taproot import Network
 

@@ -12,10 +12,10 @@ from typing import Any
 
 from btclib.tx import Tx
 
+from chain.connection import believed
 from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, twice
-from chain.line import believed
 from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
 from chain.wire import TextLine
 from taproot import Network

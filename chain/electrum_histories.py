@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from hashlib import sha256
 from typing import Any
 
+from chain.connection import believed
 from chain.electrum_session import ErrorReply, Session
-from chain.line import believed
 from chain.source import ChainFault, Reporter, Step
 
 SUBSCRIBE = "blockchain.scripthash.subscribe"

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from chain.line import believed
+from chain.connection import believed
 from chain.source import ChainFault
 from chain.wire import TextLine
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from btclib.block.block_header import BlockHeader
 
+from chain.connection import believed
 from chain.headers import Headers
-from chain.line import believed
 from chain.source import ChainFault, Reporter, Step, Tip
 from taproot import Network
 

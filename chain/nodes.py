@@ -28,12 +28,12 @@ from btclib.p2p.limits import PROTOCOL_VERSION
 
 from chain.blocks import transactions
 from chain.broadcast import broadcast
-from chain.dial import DIRECT, Dialer
+from chain.connection import Address, Line, believed
+from chain.connector import DIRECT, Dialer
 from chain.discovery import PublicPeers
 from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import HEADS_AT_ONCE, Headed, twice
-from chain.line import Address, Line, believed
 from chain.peers import Peers
 from chain.source import SILENT, ChainFault, Disagreement, Reporter, Seen, Step, Tip
 from taproot import Network

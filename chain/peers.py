@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import TypeVar
 
-from chain.dial import Dialer
+from chain.connection import Address, ConnectionLost, Line
+from chain.connector import Dialer
 from chain.discovery import PublicPeers, is_seed_name, same_netgroup
-from chain.line import Address, ConnectionLost, Line
 from chain.source import ChainFault, Reporter
 from taproot import Network
 

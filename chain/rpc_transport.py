@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from chain.dial import Dialer
+from chain.connector import Dialer
 
 if TYPE_CHECKING:
     from urllib.request import Request

@@ -7,8 +7,8 @@ import secrets
 import socket
 from collections.abc import Iterator
 
-from chain.dial import DIRECT, Dialer
-from chain.line import PORTS, Address
+from chain.connection import PORTS, Address
+from chain.connector import DIRECT, Dialer
 from taproot import Network
 
 SEEDS = {

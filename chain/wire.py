@@ -8,8 +8,8 @@ import ssl
 import time
 from hashlib import sha256
 
-from chain.dial import DIRECT, Dialer, join_address
-from chain.line import believed
+from chain.connection import believed
+from chain.connector import DIRECT, Dialer, join_address
 from chain.source import ChainFault
 
 _MOST_BYTES = 64 * 1024 * 1024

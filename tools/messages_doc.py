@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.letters.codec import SIGNATURE_DOMAIN
-from cluster.letters.kinds import KINDS, MAX_LETTER_BYTES, PROTOCOL_VERSION, Header, Kind
+from cluster.messages.codec import SIGNATURE_DOMAIN
+from cluster.messages.kinds import KINDS, MAX_LETTER_BYTES, PROTOCOL_VERSION, Header, Kind
 
 _HEAD = """# Letters
 
-Written by `python -m tools.messages_doc` from `cluster/letters/kinds.py`; a test compares.
+Written by `python -m tools.messages_doc` from `cluster/messages/kinds.py`; a test compares.
 
 Everything that is said in a cluster is a **letter**: one frame with the letter, one with its signature.
 A letter is MessagePack, `[header, body]`, each an array of the fields below, in the one shortest encoding.

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from assent.cli.call import Call
 from cluster.errors import ClusterError
-from cluster.records.chain import Record
 from cluster.records.journal import note
+from cluster.records.log import Record
 from cluster.records.swaps import SwapKept
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
@@ -40,8 +40,8 @@ def records_of_swaps(told: list[bytes], wallet: Wallet, at_ms: int) -> Iterator[
 
 def give_client(told: list[bytes], wallet: Wallet, place: DataDir) -> None:
     """Keep them in a client's file of coins."""
-    from cluster.holdings.book import Book
-    from cluster.holdings.swaps import Swaps
+    from cluster.walletdb.database import Book
+    from cluster.walletdb.swaps import Swaps
 
     if told:
         with Book.opened(place, wallet) as book:
@@ -51,8 +51,8 @@ def give_client(told: list[bytes], wallet: Wallet, place: DataDir) -> None:
 def clients_swaps(wallet: Wallet, place: DataDir) -> list[bytes]:
     """The terms in a client's file of coins, the newest first; none where it has no file that opens."""
     if place.coins_file(wallet.wallet_id).exists():
-        from cluster.holdings.book import Book
-        from cluster.holdings.swaps import Swaps
+        from cluster.walletdb.database import Book
+        from cluster.walletdb.swaps import Swaps
 
         with suppress(ClusterError), Book.opened(place, wallet) as book:
             return Swaps(book).terms()

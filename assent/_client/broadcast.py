@@ -7,8 +7,8 @@ import time
 from assent._client.state import Purse
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
 from cluster.errors import ChainError, one_line
-from cluster.holdings.payments import ASKED_FOR_S, NEVER_SENT, Begun, State
-from cluster.holdings.states import OnChain
+from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, Begun, State
+from cluster.walletdb.states import OnChain
 
 __all__ = ["send", "send_signed"]
 

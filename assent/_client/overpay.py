@@ -7,7 +7,7 @@ from collections import Counter
 from assent._client.state import Purse
 from chain.source import Seen
 from cluster.errors import Refused
-from cluster.holdings.payments import Begun, State
+from cluster.walletdb.payments import Begun, State
 from policy.profile.wording import place, sats
 from taproot import CHANGE, Spend
 

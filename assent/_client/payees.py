@@ -8,8 +8,8 @@ from pathlib import Path
 
 from assent._client.values import amount_sats, script_of
 from cluster.errors import UsageError
-from cluster.holdings.labels import Labels
 from cluster.settings.brought import read_brought
+from cluster.walletdb.labels import Labels
 from policy.profile.units import SATS, NotAQuantity
 from policy.profile.wording import shown
 from taproot import Network, Payment, address_to_script

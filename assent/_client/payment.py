@@ -15,12 +15,12 @@ from assent.cli.sign import ask
 from chain.source import Seen
 from cluster.devices.asked import same_request
 from cluster.errors import Refused, UsageError, Waiting
-from cluster.holdings.payments import ASKED_FOR_S, NEVER_SENT, TRIP_S, Begun, State, leaf_of
-from cluster.holdings.states import OnChain
-from cluster.letters.kinds import NO_ID, Request
-from cluster.process.device_line import now
+from cluster.messages.kinds import NO_ID, Request
+from cluster.process.device_connection import now
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
+from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, TRIP_S, Begun, State, leaf_of
+from cluster.walletdb.states import OnChain
 from policy.profile.spend_words import describe
 from taproot.choose import Draft
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from assent._client.session import ClientCall
 from assent._client.state import Purse
-from cluster.holdings.payments import meant_by, paying
 from cluster.requests.subject import Subject
+from cluster.walletdb.payments import meant_by, paying
 from taproot import Payment
 
 __all__ = ["remember"]

@@ -11,7 +11,7 @@ from assent.cli.call import Call
 from cluster.devices.asked import Asked, asked_before
 from cluster.devices.wallet_book import WalletBook
 from cluster.keys.seed import LineKeys
-from cluster.process.device_line import ClientLine
+from cluster.process.device_connection import ClientLine
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 from taproot import Spend

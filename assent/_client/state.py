@@ -15,15 +15,15 @@ from assent.cli.wallets import shown_wallet
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.wallet_book import Proposed
 from cluster.errors import ChainError
-from cluster.holdings.book import Book, Held
-from cluster.holdings.labels import Labels
-from cluster.holdings.payments import Payments
-from cluster.holdings.reach import reach
-from cluster.holdings.swaps import Offered, Swaps
-from cluster.holdings.sync import follow
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.backends import reach
+from cluster.walletdb.database import Book, Held
+from cluster.walletdb.labels import Labels
+from cluster.walletdb.payments import Payments
+from cluster.walletdb.swaps import Offered, Swaps
+from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 

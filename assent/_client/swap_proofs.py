@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.errors import Refused, UsageError
-from cluster.holdings.swaps import Offered, Swaps
+from cluster.walletdb.swaps import Offered, Swaps
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import PsbtRefused

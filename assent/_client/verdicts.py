@@ -8,11 +8,11 @@ from typing import Protocol
 from assent.cli.output import Facts, Output
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
-from cluster.letters.kinds import Decision
-from cluster.letters.states import Told
 from cluster.machine.clocks_apart import apart_words
+from cluster.messages.kinds import Decision
+from cluster.messages.states import Told
 from cluster.peers.heads import UNPROVEN
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.subject import request_number
 from cluster.roster.roster import Roster

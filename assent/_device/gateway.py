@@ -8,16 +8,16 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from assent._device.page_files import page_folder
-from cluster.door.bell import Bell
-from cluster.door.page import Page
-from cluster.door.parcels import Parcels
-from cluster.door.phones import Phones
-from cluster.door.place import DoorPlace
-from cluster.door.push import Push
-from cluster.door.server import Tls
 from cluster.errors import ConfigError, StateError, Waiting
+from cluster.gateway.address import DoorPlace
+from cluster.gateway.page import Page
+from cluster.gateway.parcels import Parcels
+from cluster.gateway.phones import Phones
+from cluster.gateway.push import Push
+from cluster.gateway.push_notifier import Bell
+from cluster.gateway.server import Tls
 from cluster.process.control_socket import control_call
-from cluster.process.door_config import TRYING, DoorConfig, listening
+from cluster.process.gateway_config import TRYING, DoorConfig, listening
 from cluster.process.party import Party
 from cluster.process.serving_coordinator import Beside
 from cluster.storage.datadir import DataDir

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cluster.errors import ConfigError
-from cluster.joining.door import DoorLink
+from cluster.joining.gateway import DoorLink
 from cluster.joining.invitation import Invitation
-from cluster.process.door_config import DoorConfig
+from cluster.process.gateway_config import DoorConfig
 
 __all__ = ["link_of"]
 

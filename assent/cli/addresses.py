@@ -10,9 +10,9 @@ from assent._client.records import book_of, wallet_of
 from assent.cli.asking import proven
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallets import finished, running_wallet
+from cluster.admin.facts import addresses_said
+from cluster.admin.replies import AddressesSaid
 from cluster.errors import ConfigError, UsageError
-from cluster.owner.answers import AddressesSaid
-from cluster.owner.facts import addresses_said
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.records.journal import AddressKept, UsedKept

@@ -11,16 +11,16 @@ from assent._client.values import said_yes
 from assent.cli.asking import ask, hex_prefix, proven
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import foreign, words_table
-from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting, one_line
-from cluster.letters.states import Stage
-from cluster.owner.answers import NodeStatus
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     AnswerTaken,
     CopyAwaited,
     Matter,
     RequestShown,
     WalletProposed,
 )
+from cluster.admin.replies import NodeStatus
+from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting, one_line
+from cluster.messages.states import Stage
 from cluster.peers.heads import UNPROVEN
 from cluster.process.config import read_config
 from cluster.process.lending import kept_token

@@ -47,7 +47,7 @@ def proven(
     """Ask for what only the owner may: their identity key, or `sign` of `owner_of`, signs the request."""
     sign = sign or owner_of(call, place)
     challenge = ask_node(place, {"do": "challenge"})["challenge"]
-    from cluster.owner.proofs import proof_of
+    from cluster.admin.proofs import proof_of
 
     return ask(place, proof_of({**request, "challenge": challenge}, sign), answer)
 

@@ -9,7 +9,7 @@ import click
 from assent.cli.output import Output
 from cluster.audit import ChainFile, Finding, Report, Row, Run, SpokenFile, Unreadable, audit
 from cluster.errors import Misbehaviour, StateError, one_line
-from cluster.letters.transcripts import TRANSCRIPT_HEAD, read_transcript
+from cluster.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
 from cluster.process.party import own_identity_beside
 from cluster.settings.files import profile_of_texts
 from cluster.storage.files import read_private

@@ -15,14 +15,14 @@ from assent.cli.asking import ask
 from assent.cli.call import Call, common
 from assent.cli.doctor import remember_copy
 from assent.cli.output import words_table
+from cluster.admin.replies import BackupFile, Copied
 from cluster.devices.taking import taken
 from cluster.devices.wallet_book import Proposed, WalletBook
 from cluster.errors import ConfigError, UsageError
-from cluster.owner.answers import BackupFile, Copied
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.chain import Record
 from cluster.records.journal import WalletBorn, note
+from cluster.records.log import Record
 from cluster.roster.roster import match_words
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir

@@ -15,14 +15,14 @@ from assent.cli.asking import ask, runs
 from assent.cli.call import Call, common
 from assent.cli.money.sync_progress import SyncProgress
 from chain.source import ChainFault, Reporter
+from cluster.admin.replies import BackupFile, NodeStatus
 from cluster.errors import ClusterError, ConfigError
-from cluster.holdings.reach import reach
-from cluster.letters.states import Stage
-from cluster.owner.answers import BackupFile, NodeStatus
+from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
-from cluster.transport.dialer import LinkState
+from cluster.transport.connector import LinkState
+from cluster.walletdb.backends import reach
 from cluster.wallets.backup import read_backup
 
 __all__ = ["doctor", "has_copy_outside", "remember_copy"]

@@ -15,7 +15,7 @@ from assent.cli.call import Call, common, passphrase_options
 from cluster.devices.client_views import DrillView
 from cluster.errors import NoQuorum, PeerError, Refused
 from cluster.machine.clocks_apart import apart_words
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.requests.drills import copy_digest
 from cluster.wallets.wallet import Wallet
 

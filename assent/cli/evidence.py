@@ -10,11 +10,11 @@ from assent.cli.asking import ask, ask_node
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.cli.setup import read_roster
+from cluster.admin.replies import EvidenceShown
 from cluster.errors import AuthenticationError, StateError, UsageError, one_line
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
 from cluster.evidence.proof import Evidence, Finding, NotProven, prove
-from cluster.letters.codec import encode
-from cluster.owner.answers import EvidenceShown
+from cluster.messages.codec import encode
 from cluster.roster.roster import match_words
 from cluster.settings.brought import read_brought
 from cluster.storage.files import write_public

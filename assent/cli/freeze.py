@@ -13,11 +13,11 @@ from assent._client.values import duration_s
 from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.people import LOOK_S, as_person
+from cluster.admin.replies import FreezeSaid, FrozenEverywhere, Hold, NodeWallet, Receipt
 from cluster.devices.person_freezes import FreezeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
-from cluster.owner.answers import FreezeSaid, FrozenEverywhere, Hold, NodeWallet, Receipt
 from cluster.process.config import read_config
-from cluster.process.device_line import PersonLine, now
+from cluster.process.device_connection import PersonLine, now
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS

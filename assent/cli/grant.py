@@ -11,12 +11,12 @@ from assent._client.values import amount_sats, payee_of, until_ms
 from assent.cli.asking import ask, ask_node, hex_prefix, runs
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets_of
+from cluster.admin.facts import grant_facts
+from cluster.admin.proofs import proof_of
+from cluster.admin.replies import GrantShown
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.judge.grants import GrantBody, Grants, Kept, sign_grant
-from cluster.letters.codec import decode
-from cluster.owner.answers import GrantShown
-from cluster.owner.facts import grant_facts
-from cluster.owner.proofs import proof_of
+from cluster.messages.codec import decode
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import GrantKept, GrantRevoked, WalletKept, read

@@ -15,8 +15,8 @@ from assent._client.session import as_client
 from assent._client.values import amount_sats, coin_of, duration_s, payee_of
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import StateError, UsageError
-from cluster.letters.codec import BadLetter, Mouth, decode, encode
-from cluster.letters.kinds import SignedLetter
+from cluster.messages.codec import BadLetter, Mouth, decode, encode
+from cluster.messages.kinds import SignedLetter
 from cluster.process.party import Party, opened
 from cluster.requests.intents import SignedIntent, read_intent, sign_intent
 from cluster.settings.brought import read_brought

@@ -15,9 +15,9 @@ from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
 from cluster.devices.wallet_book import Proposed, WalletBook
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
-from cluster.letters.codec import encode
-from cluster.letters.states import Told
-from cluster.process.device_line import now
+from cluster.messages.codec import encode
+from cluster.messages.states import Told
+from cluster.process.device_connection import now
 from cluster.roster.roster import (
     MAX_WALLET_INDEX,
     NAME,
@@ -30,7 +30,7 @@ from cluster.roster.roster import (
     wallet_keys,
 )
 from cluster.wallets.charter import FROST_SCHEME, Charter, CharterMember, check_charter
-from cluster.wallets.charter_words import charter_lines, leaf_warnings, participant_names
+from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from cluster.wallets.wallet import Wallet, check_named_wallets
 
 __all__ = ["keygen", "make_wallet", "propose_wallet"]

@@ -21,7 +21,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice import invoice_of
 from assent.cli.money.dry_run import show
 from cluster.errors import UsageError
-from cluster.holdings.payments import Begun, State, paying
+from cluster.walletdb.payments import Begun, State, paying
 from taproot.invoices import is_lightning
 
 __all__ = ["pay"]

@@ -22,10 +22,10 @@ from assent.cli.shown_ids import check_prefix, store_shown
 from cluster.devices.person import Person
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting, one_line
-from cluster.letters.states import Told
-from cluster.process.device_line import PersonLine, now
+from cluster.messages.states import Told
+from cluster.process.device_connection import PersonLine, now
 from cluster.process.party import Party, opened
-from cluster.requests.request_words import request_words
+from cluster.requests.confirmation_code import request_words
 from cluster.roster.roster import Roster, match_words
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier, Unusual, describe

@@ -10,8 +10,8 @@ from assent._device.joining.progress import Invited, kept
 from assent._device.page_files import page_folder, published
 from assent._device.phone_link import link_of
 from assent.cli.call import Call, common
-from cluster.door.parcels import Parcels
 from cluster.errors import ConfigError
+from cluster.gateway.parcels import Parcels
 from cluster.joining.invitation import Invitation
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError
 from cluster.judge.profiles import Profiles, Texts
-from cluster.records.chain import NO_WALLET
 from cluster.records.journal import PolicyKept
+from cluster.records.log import NO_WALLET
 from cluster.settings.files import parse_settings, profile_of_text, profile_of_texts
 from cluster.settings.payee_files import with_payee_lists
 from cluster.settings.reading import read_settings_text
@@ -49,7 +49,7 @@ def profile_of(texts: Texts, file: str = "profile") -> Profile:
 
 def as_request(do: str, texts: Texts, wallet: str) -> dict[str, object]:
     """What a running node is asked about a profile."""
-    from cluster.owner.policies import lists_as_facts
+    from cluster.admin.policies import lists_as_facts
 
     request: dict[str, object] = {"do": do, "text": texts.text, "base": texts.base, "wallet": wallet}
     return request | (lists_as_facts(texts.payees) if texts.payees else {})

@@ -18,9 +18,9 @@ from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
 from cluster.devices.replaced import signed_before
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
-from cluster.letters.kinds import Cosigned
+from cluster.messages.kinds import Cosigned
 from cluster.process.config import read_config
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.process.party import opened
 from cluster.records.journal import FinalKept
 from cluster.requests.bad_request import BadRequest
@@ -29,7 +29,7 @@ from cluster.requests.subject import Signed, ended
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import read_backup
-from cluster.wallets.charter_words import participant_names
+from cluster.wallets.charter_summary import participant_names
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Blame
 from cluster.wallets.wallet import Wallet

@@ -8,10 +8,10 @@ import click
 
 from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
+from cluster.admin.replies import Heads, NodeStatus, PeerShown
 from cluster.errors import Refused
 from cluster.machine.clocks_apart import apart_words
-from cluster.owner.answers import Heads, NodeStatus, PeerShown
-from cluster.records.chain import NO_ANCHOR
+from cluster.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
 

@@ -9,10 +9,10 @@ import click
 from assent.cli.addresses import client_address
 from assent.cli.call import Call, common
 from cluster.errors import ConfigError
-from cluster.holdings.places import ElectrumPlace
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.backend_config import ElectrumPlace
 
 __all__ = ["regtest"]
 

@@ -21,6 +21,7 @@ from assent.cli.psbt_files import PsbtFile
 from assent.cli.sign import ask, give_partly
 from assent.cli.wallet_list import wallets_of
 from chain.source import ChainFault, NoEvidence, Seen
+from cluster.admin.replies import NodeWallet
 from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import SigningView
 from cluster.devices.replaced import signed_before
@@ -36,20 +37,19 @@ from cluster.devices.sweep import (
     sweep,
 )
 from cluster.errors import ConfigError, StateError, UsageError, Waiting
-from cluster.holdings.book import Book
-from cluster.holdings.reach import reach
-from cluster.letters.kinds import NO_ID, Request, SignedLetter
-from cluster.letters.states import Stage
-from cluster.owner.answers import NodeWallet
+from cluster.messages.kinds import NO_ID, Request, SignedLetter
+from cluster.messages.states import Stage
 from cluster.process.config import read_config
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.process.party import opened, read_own_part
-from cluster.process.rescue_line import RescueLine
+from cluster.process.rescue_connection import RescueLine
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
+from cluster.walletdb.backends import reach
+from cluster.walletdb.database import Book
 from cluster.wallets.backup import Backup, read_backup
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier, Unusual

@@ -19,10 +19,10 @@ from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.log import Log
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Question
-from cluster.process.door_config import DoorConfig
+from cluster.process.gateway_config import DoorConfig
 from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
 from cluster.process.party import Party, opened
-from cluster.process.shutting_out import shut_out
+from cluster.process.sandbox import shut_out
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 

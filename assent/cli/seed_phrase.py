@@ -15,7 +15,7 @@ from assent.cli.call import Call
 from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
-from cluster.keys.seed_words import WORD_COUNT, SeedWords, SeedWordsError
+from cluster.keys.seed_phrase import WORD_COUNT, SeedWords, SeedWordsError
 from cluster.settings.brought import STANDARD_INPUT, read_brought, unwrapped
 from cluster.storage.files import read_private
 

@@ -20,11 +20,11 @@ from cluster.errors import ConfigError, StateError, UsageError
 from cluster.joining.party import part_of
 from cluster.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
 from cluster.keys.seed import Seed
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import ROLES, Config, write_config
 from cluster.process.party import opened, public_file, seal_seed
-from cluster.records.chain import Record
 from cluster.records.journal import RosterKept, note
+from cluster.records.log import Record
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import (
     PublicPart,

@@ -23,12 +23,12 @@ from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError, Waiting
-from cluster.letters.kinds import NO_ID, Decision, Request
-from cluster.letters.states import Told
-from cluster.process.device_line import ClientLine, now
+from cluster.messages.kinds import NO_ID, Decision, Request
+from cluster.messages.states import Told
+from cluster.process.device_connection import ClientLine, now
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.confirmation_code import request_words
 from cluster.requests.cosign_psbt import with_parts
-from cluster.requests.request_words import request_words
 from cluster.requests.subject import Subject, read_once
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
@@ -115,8 +115,8 @@ def _proven(client: ClientCall, wallet: Wallet, psbt: bytes, swap: str) -> bytes
     if not swap and not client.party.place.coins_file(wallet.wallet_id).exists():
         return psbt
     from assent._client.swap_proofs import proven
-    from cluster.holdings.book import Book
-    from cluster.holdings.swaps import Swaps
+    from cluster.walletdb.database import Book
+    from cluster.walletdb.swaps import Swaps
 
     try:
         with Book.opened(client.party.place, wallet) as book:

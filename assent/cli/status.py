@@ -13,16 +13,16 @@ from assent._device.joining.awaited import awaited
 from assent.cli.asking import ask
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.quarantine import head_lines
+from cluster.admin.facts import is_drill_due
+from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
-from cluster.letters.states import ChangeState, Stage, StoreState
 from cluster.machine.clocks_apart import apart_words
-from cluster.owner.answers import CoordinatorStatus, NodeStatus, StoreShown
-from cluster.owner.facts import is_drill_due
+from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.requests.approvals import CLOCK_SKEW_MS
 
 __all__ = ["status"]

@@ -16,7 +16,7 @@ from cluster.keys.seed import Keys
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened, read_own_part
 from cluster.process.state_mirror import open_store, sealer_of, where_of
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from cluster.state_store import StateStore
 from cluster.state_store.checking import Checked, check_by_note, check_store, take_inventory
 from cluster.state_store.config import DirectoryPlace, StorePlace

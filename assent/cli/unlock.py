@@ -9,9 +9,9 @@ import click
 from assent._client.values import duration_s
 from assent.cli.asking import ask_node, owner_of
 from assent.cli.call import Call, common, passphrase_options
+from cluster.admin.proofs import proof_of
+from cluster.admin.sessions import LONGEST_MS, token_digest
 from cluster.errors import UsageError
-from cluster.owner.proofs import proof_of
-from cluster.owner.sessions import LONGEST_MS, token_digest
 from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
 
 __all__ = ["lock", "unlock"]

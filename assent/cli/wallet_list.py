@@ -8,7 +8,7 @@ import click
 from msgspec.structs import replace
 
 from assent.cli.call import Call, common
-from cluster.owner.answers import NodeWallet, WalletShown
+from cluster.admin.replies import NodeWallet, WalletShown
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 
@@ -40,7 +40,7 @@ def wallets_of(place: DataDir) -> Sequence[WalletShown]:
 def _on_record(place: DataDir, role: str) -> list[WalletShown]:
     """The wallets of a device that has no running process."""
     from assent._client.records import book_of
-    from cluster.owner.wallet_facts import wallet_facts
+    from cluster.admin.wallet_facts import wallet_facts
     from cluster.process.party import opened
 
     with opened(place, role) as party:

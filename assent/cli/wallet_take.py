@@ -15,10 +15,10 @@ from cluster.devices.taking import Read, called, lacks, taken, unmistakable
 from cluster.devices.wallet_book import full_name
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.roster.roster import match_words
 from cluster.wallets.backup import BackupError
-from cluster.wallets.charter_words import charter_lines, participant_names
+from cluster.wallets.charter_summary import charter_lines, participant_names
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["take_wallets"]

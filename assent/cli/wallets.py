@@ -12,10 +12,10 @@ from assent._client.values import duration_s
 from assent.cli.asking import ask
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets, wallets_of
+from cluster.admin.replies import BackupFile, WalletShown
 from cluster.devices.charter_text import Template
 from cluster.errors import ConfigError, Refused, StateError, UsageError
-from cluster.letters.states import Stage
-from cluster.owner.answers import BackupFile, WalletShown
+from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.roster.roster import NAME, Roster
@@ -23,7 +23,7 @@ from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
-from cluster.wallets.charter_words import charter_lines, leaf_warnings, participant_names
+from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, same_wallet, wallet_policy
 

@@ -22,15 +22,15 @@ from assent._device.program import handed_seed, started
 from assent.cli.call import Call, common
 from assent.phone.wallet_service import MOST_OPEN, Cashier, at_work
 from cluster.errors import ClusterError, UsageError
-from cluster.holdings.book import Book
-from cluster.holdings.payments import ASKED_FOR_S, Payments, State
-from cluster.holdings.states import OnChain
 from cluster.keys.seed import Seed
 from cluster.process.config import read_config
 from cluster.process.control_socket import ControlServer, Reply, Request
 from cluster.process.hardening import conceal_process
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.database import Book
+from cluster.walletdb.payments import ASKED_FOR_S, Payments, State
+from cluster.walletdb.states import OnChain
 
 __all__ = ["carry_payment", "serve_phones"]
 

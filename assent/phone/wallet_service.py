@@ -21,11 +21,9 @@ from assent._client.values import script_of
 from assent.cli.call import Call
 from assent.cli.lightning.invoice import invoice_of
 from cluster.errors import ClusterError, Refused, StateError, one_line
-from cluster.holdings.payments import ASKED_FOR_S, Begun, State, meant_by, paying
-from cluster.holdings.states import OnChain
 from cluster.keys.seed import Keys
 from cluster.process.party import opened
-from cluster.requests.errands import (
+from cluster.requests.phone_requests import (
     NEWEST,
     Declined,
     Draw,
@@ -41,6 +39,8 @@ from cluster.requests.errands import (
     write_result,
 )
 from cluster.roster.roster import Roster
+from cluster.walletdb.payments import ASKED_FOR_S, Begun, State, meant_by, paying
+from cluster.walletdb.states import OnChain
 from taproot import Payment
 from taproot.choose import Draft
 from taproot.invoices import is_lightning

@@ -5,7 +5,7 @@ Pure: what is read from disks comes in as values (`ChainFile`, `SpokenFile`), an
 signatures, wallets with all acknowledgements, signatures with the transaction that they finish.
 """
 
-from cluster.audit.chains import ChainFile, Row
+from cluster.audit.record_logs import ChainFile, Row
 from cluster.audit.report import RULES, Finding, Report, Result
 from cluster.audit.rules import audit
 from cluster.audit.run import Run, SpokenFile, Unreadable

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.audit import drills
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.letters.kinds import Kind, PartialSignatures, PartlySigned, SignerPart
+from cluster.messages.kinds import Kind, PartialSignatures, PartlySigned, SignerPart
 from cluster.records.journal import CosigningKept, SignedKept
 
 

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.audit.chains import Chain, Entry
+from cluster.audit.record_logs import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.letters.codec import BadLetter, header_of, open_inner
-from cluster.letters.kinds import Decision, Kind, Order, SignedLetter, Verdict
-from cluster.records.chain import NO_WALLET
+from cluster.messages.codec import BadLetter, header_of, open_inner
+from cluster.messages.kinds import Decision, Kind, Order, SignedLetter, Verdict
 from cluster.records.journal import FinalKept, JudgedKept, PersonSaidKept, PolicyKept, RequestKept, SignedKept
+from cluster.records.log import NO_WALLET
 from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.letters.codec import BadLetter, open_inner
-from cluster.letters.drills import DrillNonces, DrillOrder, DrillPsigs
-from cluster.letters.kinds import Kind
+from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.drills import DrillNonces, DrillOrder, DrillPsigs
+from cluster.messages.kinds import Kind
 from cluster.records.drills import DrillSigned
 from cluster.requests.drills import challenge, round_id
 from cluster.wallets.scheme import Blame, Signer

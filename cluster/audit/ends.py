@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from cluster.audit.chains import Chain
 from cluster.audit.rebuilt import lost_lives
+from cluster.audit.record_logs import Chain
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.letters.codec import BadLetter, Letter, header_of
-from cluster.letters.kinds import NO_ID, Decision, Final, Kind, Status
-from cluster.letters.states import Told
+from cluster.messages.codec import BadLetter, Letter, header_of
+from cluster.messages.kinds import NO_ID, Decision, Final, Kind, Status
+from cluster.messages.states import Told
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
     CharterKept,

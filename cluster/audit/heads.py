@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from cluster.audit.chains import Chain
 from cluster.audit.rebuilt import lost_lives, say_lost
+from cluster.audit.record_logs import Chain
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.records.chain import Head, record_hash
 from cluster.records.heads import QuarantineKept
+from cluster.records.log import Head, record_hash
 
 
 def every_head(run: Run) -> Result:

@@ -10,11 +10,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.audit import drills
-from cluster.audit.chains import Chain, Entry
+from cluster.audit.record_logs import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.letters.codec import BadLetter, open_inner
-from cluster.letters.kinds import Kind, Nonces, Order, PartialSignatures
+from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.kinds import Kind, Nonces, Order, PartialSignatures
 from cluster.records.drills import DrillSigned
 from cluster.records.journal import SignedKept
 from cluster.requests.bad_request import BadRequest

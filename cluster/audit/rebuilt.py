@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from cluster.audit.report import Result
 from cluster.audit.run import Run
-from cluster.letters.hello import Hello
-from cluster.letters.kinds import Kind
+from cluster.messages.hello import Hello
+from cluster.messages.kinds import Kind
 
 
 def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from cluster.audit.chains import Chain, ChainFile, entries_of, heads_of
-from cluster.audit.letters import Letters
+from cluster.audit.messages import Letters
+from cluster.audit.record_logs import Chain, ChainFile, entries_of, heads_of
 from cluster.audit.wallets import complete_wallets
-from cluster.letters.codec import BadLetter, decode, header_of, open_inner
-from cluster.letters.kinds import Kind, SignedLetter
-from cluster.letters.transcripts import Transcript
-from cluster.records.chain import Body
+from cluster.messages.codec import BadLetter, decode, header_of, open_inner
+from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.transcripts import Transcript
 from cluster.records.clocks import BootKept
 from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineKept
 from cluster.records.journal import (
@@ -24,6 +23,7 @@ from cluster.records.journal import (
     SignedKept,
     UsedKept,
 )
+from cluster.records.log import Body
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, understand
 from cluster.roster.roster import Roster

@@ -13,13 +13,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from cluster.audit.budget_model import Spend, at_most, breaches, inside, layers, limits, part_of, start_of
-from cluster.audit.chains import Chain, Entry
+from cluster.audit.record_logs import Chain, Entry
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
 from cluster.audit.window_totals import RuleTotals
-from cluster.records.chain import NO_WALLET
 from cluster.records.clocks import HourKept, RecoveredKept
 from cluster.records.journal import AnswerKept, FinalKept, PolicyKept, SignedKept, UsedKept
+from cluster.records.log import NO_WALLET
 from cluster.records.sources import ChainFactsKept, SpentUnheard
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet

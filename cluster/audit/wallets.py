@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.audit.chains import Chain
-from cluster.audit.letters import Letters
-from cluster.letters.codec import decode
-from cluster.letters.kinds import KeygenFinal, Kind
+from cluster.audit.messages import Letters
+from cluster.audit.record_logs import Chain
+from cluster.messages.codec import decode
+from cluster.messages.kinds import KeygenFinal, Kind
 from cluster.records.held import WalletHeld
 from cluster.records.journal import WalletComplete, WalletKept
 from cluster.wallets.charter import Charter

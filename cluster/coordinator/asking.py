@@ -13,9 +13,9 @@ from cluster.coordinator.job import Job, State, nodes_of
 from cluster.coordinator.news import News
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import Telling
-from cluster.letters.kinds import Decision, Final, Kind, Propose
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
+from cluster.messages.kinds import Decision, Final, Kind, Propose
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 

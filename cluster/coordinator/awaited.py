@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.plans import Stage
-from cluster.letters.kinds import Decision, SignedLetter
 from cluster.machine.step import Now
+from cluster.messages.kinds import Decision, SignedLetter
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:

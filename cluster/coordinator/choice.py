@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
-from cluster.letters.kinds import Decision
 from cluster.machine.step import Now
+from cluster.messages.kinds import Decision
 from cluster.requests.approvals import conditions_of
-from cluster.requests.shelf import SPARE_SESSIONS
+from cluster.requests.request_store import SPARE_SESSIONS
 from cluster.roster.roster import Roster
 from policy.quorum import Seat
 

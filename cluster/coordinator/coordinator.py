@@ -7,21 +7,26 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from cluster.coordinator.carriers import ClockCarrier, FreezeCarrier, HeadCarrier, SwapCarrier, TrialCarrier
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenDesk
 from cluster.coordinator.mailbox import Mailbox
-from cluster.coordinator.offline.desk import OfflineDesk
+from cluster.coordinator.offline.handler import OfflineDesk
 from cluster.coordinator.offline.known import Known
 from cluster.coordinator.offline.packing import Packer
 from cluster.coordinator.people import PeopleDesk
 from cluster.coordinator.policies import PolicyCarrier
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingDesk
+from cluster.coordinator.relays import ClockCarrier, FreezeCarrier, HeadCarrier, SwapCarrier, TrialCarrier
 from cluster.coordinator.signing import SigningDesk
-from cluster.letters.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
-from cluster.letters.kinds import (
+from cluster.machine.complaints import Complaints
+from cluster.machine.rest import SIGNING, Rest
+from cluster.machine.restoring import sense_made_of
+from cluster.machine.step import Now, Step
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
+from cluster.messages.kinds import (
     KINDS,
     NO_ID,
     PROTOCOL_VERSION,
@@ -33,15 +38,10 @@ from cluster.letters.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.letters.states import Told
-from cluster.machine.complaints import Complaints
-from cluster.machine.rest import SIGNING, Rest
-from cluster.machine.restoring import sense_made_of
-from cluster.machine.step import Now, Step
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body, Head
+from cluster.messages.states import Told
 from cluster.records.clocks import BootKept
 from cluster.records.journal import read
+from cluster.records.log import Body, Head
 from cluster.records.past import Chain
 from cluster.records.standing import snapshot_of
 from cluster.roster.roster import Roster

@@ -9,8 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from cluster.coordinator.presence import Presence
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.drills import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -19,9 +20,8 @@ from cluster.letters.drills import (
     DrillPsigs,
     DrillRound,
 )
-from cluster.letters.kinds import Body, Busy, Kind, Status
-from cluster.letters.states import Told
-from cluster.machine.turn import Turn
+from cluster.messages.kinds import Body, Busy, Kind, Status
+from cluster.messages.states import Told
 from cluster.requests.drills import Entry, challenge, next_signers, read_request, signers_of
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme import Blame

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import KINDS, Kind
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import KINDS, Kind
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import understand
 from cluster.wallets.routes import Route

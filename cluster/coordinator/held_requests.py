@@ -8,9 +8,9 @@ from cluster.coordinator.fitting import fault_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.sessions import Sessions
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import HeldFinal, HeldParts, Kind, SignedLetter
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import HeldFinal, HeldParts, Kind, SignedLetter
 from cluster.records.journal import RequestKept
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet

@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.coordinator.plans import MAX_MAKINGS, Making, Makings, Stage
-from cluster.letters.codec import BadLetter, Letter, decode, open_inner
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, decode, open_inner
+from cluster.messages.kinds import (
     HeldWallet,
     HeldWalletId,
     KeygenRequest,
     Kind,
 )
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedKept, WalletComplete
+from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import KeygenTrouble

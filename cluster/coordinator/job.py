@@ -8,7 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.letters.kinds import (
+from cluster.machine.step import Now
+from cluster.messages.kinds import (
     Decision,
     Final,
     Kind,
@@ -18,7 +19,6 @@ from cluster.letters.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.machine.step import Now
 from cluster.requests.subject import Subject
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Signer

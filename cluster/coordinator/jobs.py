@@ -2,7 +2,7 @@
 
 Life of a request: `open`, perhaps `cosigning` (a co-signer is to sign last), then `final` (a verified
 transaction), or `refused` (no quorum is left), `expired` or `closed`. What has ended is kept as a trace
-(`cluster.requests.shelf`).
+(`cluster.requests.request_store`).
 
 A request is proposed before it is read here, and read at the next event, while the nodes read it: so until then it is
 `unread`. One that turns out to be senseless leaves no more than a record.
@@ -14,9 +14,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
-from cluster.letters.codec import header_of, open_inner
-from cluster.letters.kinds import Final, Kind, SignedLetter, SignerPart
-from cluster.records.chain import Body
+from cluster.messages.codec import header_of, open_inner
+from cluster.messages.kinds import Final, Kind, SignedLetter, SignerPart
 from cluster.records.journal import (
     ClosedKept,
     ComplaintKept,
@@ -25,9 +24,10 @@ from cluster.records.journal import (
     PersonSaidKept,
     RequestKept,
 )
+from cluster.records.log import Body
 from cluster.records.past import Chain
 from cluster.records.snapshots import SnapshotKept
-from cluster.requests.shelf import FAILED_WINDOW_MS, Shelf, Trace
+from cluster.requests.request_store import FAILED_WINDOW_MS, Shelf, Trace
 from cluster.requests.subject import understand
 from cluster.wallets.wallet import Wallet
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from cluster.coordinator.keygen_replies import REPEAT_MS, KeygenVoice, final_of
 from cluster.coordinator.plans import Making, Makings, Stage
 from cluster.coordinator.presence import Presence
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import (
     NO_ID,
     KeygenConsent,
     KeygenFault,
@@ -16,8 +17,7 @@ from cluster.letters.kinds import (
     RecoveryAck,
     WalletState,
 )
-from cluster.letters.states import Stage as NodeStage
-from cluster.machine.turn import Turn
+from cluster.messages.states import Stage as NodeStage
 from cluster.records.journal import (
     CharterKept,
     ComplaintKept,

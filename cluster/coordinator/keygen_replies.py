@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from cluster.coordinator.plans import Making, Stage
 from cluster.coordinator.presence import Presence
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import (
     KeygenCertificate,
     KeygenFault,
     KeygenFinal,
@@ -16,8 +17,7 @@ from cluster.letters.kinds import (
     NodeStatus,
     Status,
 )
-from cluster.letters.states import Told
-from cluster.machine.turn import Turn
+from cluster.messages.states import Told
 from cluster.roster.roster import Roster
 
 REPEAT_MS = 2_000

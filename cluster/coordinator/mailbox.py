@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import Kind
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import Kind
 
 
 @dataclass(slots=True)

@@ -9,9 +9,9 @@ from collections.abc import Container
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.signing_replies import Telling
-from cluster.letters.kinds import Final, Kind, Propose
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
+from cluster.messages.kinds import Final, Kind, Propose
 
 RUN = 3
 GATHER_MS = 250

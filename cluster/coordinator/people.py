@@ -14,8 +14,9 @@ from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.plans import Makings
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import REPEAT_MS, Telling
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import (
     NO_ID,
     Kind,
     NodeStatus,
@@ -29,9 +30,8 @@ from cluster.letters.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body
 from cluster.records.journal import PersonSaidKept
+from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
 

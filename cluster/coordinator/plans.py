@@ -11,10 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.letters.codec import Letter, decode, header_of
-from cluster.letters.kinds import NO_ID, Kind, SignedLetter, WalletShown
-from cluster.letters.people import MAX_LISTED_WALLETS
-from cluster.records.chain import Body
+from cluster.messages.codec import Letter, decode, header_of
+from cluster.messages.kinds import NO_ID, Kind, SignedLetter, WalletShown
+from cluster.messages.people import MAX_LISTED_WALLETS
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
     CharterKept,
@@ -27,6 +26,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import Gathering

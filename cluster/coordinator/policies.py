@@ -13,8 +13,10 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.letters.codec import BadLetter, Letter, stored_letter
-from cluster.letters.kinds import (
+from cluster.machine.step import Now
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, stored_letter
+from cluster.messages.kinds import (
     ChangeList,
     Kind,
     PolicyChange,
@@ -25,13 +27,11 @@ from cluster.letters.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.letters.offline import TRIP_MS
-from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
-from cluster.letters.states import Told
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body
+from cluster.messages.offline import TRIP_MS
+from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.messages.states import Told
 from cluster.records.changes import ChangeEnded, ChangeHeard, ConsentKept
+from cluster.records.log import Body
 from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.codec import Letter
-from cluster.letters.hello import RESTART_EVERY_MS
-from cluster.letters.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedLetter
 from cluster.machine.turn import LETTER_LIFE_MS
+from cluster.messages.codec import Letter
+from cluster.messages.hello import RESTART_EVERY_MS
+from cluster.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedLetter
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.people import PeopleDesk
 from cluster.coordinator.signing import SigningDesk
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import (
     HeldAsk,
     HeldFinal,
     HeldList,
@@ -30,8 +31,7 @@ from cluster.letters.kinds import (
     SignedLetter,
     Status,
 )
-from cluster.letters.states import Stage, Told
-from cluster.machine.turn import Turn
+from cluster.messages.states import Stage, Told
 
 ASKED_AT_ONCE = 4
 """How many things one node is asked for at a time."""

@@ -13,10 +13,10 @@ from msgspec import msgpack
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
-from cluster.letters.codec import BadLetter, Identity, Letter, Mouth, open_inner
-from cluster.letters.kinds import NO_ID, Kind, Request
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Identity, Letter, Mouth, open_inner
+from cluster.messages.kinds import NO_ID, Kind, Request
 from cluster.records.listed import Listed
 from cluster.requests.subject import Subject, describe
 from cluster.roster.roster import Roster

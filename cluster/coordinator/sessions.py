@@ -13,8 +13,9 @@ from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.signing_replies import Telling
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import (
     NO_ID,
     Cosigned,
     Final,
@@ -28,10 +29,9 @@ from cluster.letters.kinds import (
     SignedLetter,
     SignerPart,
 )
-from cluster.machine.turn import Turn
 from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, FinalKept
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.shelf import most_sessions
+from cluster.requests.request_store import most_sessions
 from cluster.requests.subject import Signed, Subject, ended
 from cluster.wallets.scheme import Blame, Signer
 

@@ -17,8 +17,9 @@ from cluster.coordinator.jobs import SENSELESS, Jobs
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import REPEAT_MS, Telling
-from cluster.letters.codec import BadLetter, Letter, header_of
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, header_of
+from cluster.messages.kinds import (
     MAX_INPUTS,
     NO_ID,
     Busy,
@@ -35,7 +36,6 @@ from cluster.letters.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.machine.turn import Turn
 from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, RequestKept
 from cluster.records.past import Chain
 from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict

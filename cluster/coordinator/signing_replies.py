@@ -5,8 +5,10 @@ from __future__ import annotations
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import (
+from cluster.machine.step import Now
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import (
     NO_ID,
     Final,
     Header,
@@ -18,9 +20,7 @@ from cluster.letters.kinds import (
     Propose,
     Status,
 )
-from cluster.letters.states import Told
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
+from cluster.messages.states import Told
 from cluster.requests.approvals import NONCE_LIFE_MS
 from cluster.wallets.charter import Charter
 

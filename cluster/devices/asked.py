@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Kind, Request, SignedLetter, SignerPart
 from cluster.machine.restoring import sense_made_of
-from cluster.records.chain import Body, Record
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, Request, SignedLetter, SignerPart
 from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, read
+from cluster.records.log import Body, Record
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, read_once
 from cluster.wallets.wallet import Wallet

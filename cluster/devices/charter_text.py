@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 
 from cluster.devices.wallet_book import Proposed
 from cluster.errors import UsageError
-from cluster.letters.kinds import NO_ID
+from cluster.messages.kinds import NO_ID
 from cluster.roster.roster import NAME
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 from cluster.wallets.scheme_table import spec_of

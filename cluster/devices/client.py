@@ -24,9 +24,12 @@ from cluster.devices.swap_search import SwapSearch
 from cluster.devices.trial import Trial
 from cluster.devices.wallet_book import WalletBook
 from cluster.devices.wallet_search import WalletSearch
-from cluster.letters.codec import BadLetter, Letter, encode, header_of
-from cluster.letters.drills import DrillFinal, DrillRequest
-from cluster.letters.kinds import (
+from cluster.machine.courier import Courier
+from cluster.machine.step import Now, Outgoing, Step
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, encode, header_of
+from cluster.messages.drills import DrillFinal, DrillRequest
+from cluster.messages.kinds import (
     NO_ID,
     Busy,
     Cosigned,
@@ -43,14 +46,10 @@ from cluster.letters.kinds import (
     TrialRelay,
     WalletShown,
 )
-from cluster.letters.offline import BundleAsk, BundleTold
-from cluster.letters.statements import read_beat
-from cluster.letters.states import Told
-from cluster.letters.swaps import SwapsRelay
-from cluster.machine.courier import Courier
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body
+from cluster.messages.offline import BundleAsk, BundleTold
+from cluster.messages.statements import read_beat
+from cluster.messages.states import Told
+from cluster.messages.swaps import SwapsRelay
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
     CharterKept,
@@ -62,6 +61,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.log import Body
 from cluster.requests.drills import DRILL_LIFE_MS, drill_id
 from cluster.requests.subject import Subject, read_once
 from cluster.roster.roster import digest

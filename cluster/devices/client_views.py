@@ -9,9 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import Asked
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.drills import DrillFinal, DrillNonces, DrillRequest
-from cluster.letters.kinds import (
+from cluster.machine.turn import LETTER_LIFE_MS
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.drills import DrillFinal, DrillNonces, DrillRequest
+from cluster.messages.kinds import (
     PROTOCOL_VERSION,
     Decision,
     Final,
@@ -24,9 +25,8 @@ from cluster.letters.kinds import (
     Status,
     Verdict,
 )
-from cluster.letters.statements import read_beat
-from cluster.letters.states import Told
-from cluster.machine.turn import LETTER_LIFE_MS
+from cluster.messages.statements import read_beat
+from cluster.messages.states import Told
 from cluster.requests.approvals import read_verdict
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.drills import proven

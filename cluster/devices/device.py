@@ -14,12 +14,12 @@ from msgspec.structs import replace
 
 from cluster.devices.failover import Turning
 from cluster.errors import one_line
-from cluster.letters.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
-from cluster.letters.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
 from cluster.machine.clocks_apart import Apart, OtherClocks, apart
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
-from cluster.records.chain import Body, Head
+from cluster.messages.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
+from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
+from cluster.records.log import Body, Head
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
 

@@ -17,14 +17,16 @@ from cluster.devices.person_book import PersonBook
 from cluster.devices.person_changes import ChangesSeen
 from cluster.devices.person_freezes import FreezesSaid, FreezeView
 from cluster.devices.person_requests import RequestView
-from cluster.letters.codec import (
+from cluster.machine.step import Now, Outgoing, Step
+from cluster.machine.turn import Turn
+from cluster.messages.codec import (
     BadLetter,
     Letter,
     decode,
     encode,
     open_inner,
 )
-from cluster.letters.kinds import (
+from cluster.messages.kinds import (
     NO_ID,
     Busy,
     ChangeList,
@@ -40,11 +42,9 @@ from cluster.letters.kinds import (
     Status,
     WalletShown,
 )
-from cluster.letters.states import Told
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Turn
-from cluster.records.chain import Body
+from cluster.messages.states import Told
 from cluster.records.journal import PersonSaidKept, RequestKept, WalletComplete, WalletKept
+from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.policy_changes import ReadTexts

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.letters.codec import decode, open_inner
-from cluster.letters.kinds import Kind, PersonSays
 from cluster.machine.restoring import sense_made_of
-from cluster.records.chain import Body, Record
+from cluster.messages.codec import decode, open_inner
+from cluster.messages.kinds import Kind, PersonSays
 from cluster.records.changes import ChangeAnswered
 from cluster.records.journal import PersonSaidKept, WalletKept, read
+from cluster.records.log import Body, Record
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 

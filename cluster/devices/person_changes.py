@@ -11,8 +11,9 @@ from dataclasses import dataclass
 
 from cluster.devices.device import REPEAT_MS
 from cluster.devices.failover import Turning
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import (
     ChangeList,
     Kind,
     PolicyChange,
@@ -22,9 +23,8 @@ from cluster.letters.kinds import (
     PolicyRelay,
     StatusQuery,
 )
-from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
-from cluster.letters.states import ChangeState
-from cluster.machine.turn import Turn
+from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.messages.states import ChangeState
 from cluster.records.changes import ChangeAnswered
 from cluster.requests.approvals import PERSON_LIFE_MS, check_cluster, open_carried
 from cluster.requests.policy_changes import (

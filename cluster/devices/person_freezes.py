@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.failover import Turning
-from cluster.letters.codec import BadLetter, open_inner
-from cluster.letters.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
-from cluster.letters.kinds import Kind
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.messages.kinds import Kind
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 

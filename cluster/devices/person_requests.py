@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import NodeView, hear_nodes
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Kind, PersonReceipt, PersonSays, SignedLetter, Status
-from cluster.letters.states import Told
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedLetter, Status
+from cluster.messages.states import Told
 from cluster.requests.subject import Subject
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from cluster.devices.asked import Asked
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Kind, Request
-from cluster.records.chain import Record
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import RequestKept, read
+from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
 from taproot import PsbtFacts, Spend, inspect_psbt

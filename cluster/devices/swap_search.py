@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Kind
-from cluster.letters.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Kind
+from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.wallets.wallet import Wallet
 
 MOST_SWAPS = 200 * PAGE

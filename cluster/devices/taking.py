@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.devices.wallet_book import WalletBook, full_name
-from cluster.records.chain import Body, Record
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CopyConfirmed, UsedKept, WalletComplete, note
+from cluster.records.log import Body, Record
 from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.wallet import Wallet
 

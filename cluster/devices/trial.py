@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Kind, TrialRelay, TrialSaid
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Kind, TrialRelay, TrialSaid
 from cluster.requests.subject import Subject
 
 

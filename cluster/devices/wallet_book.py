@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.letters.codec import decode, encode, open_inner
-from cluster.letters.kinds import Kind, SignedLetter
 from cluster.machine.restoring import sense_made_of
-from cluster.records.chain import Body, Record
+from cluster.messages.codec import decode, encode, open_inner
+from cluster.messages.kinds import Kind, SignedLetter
 from cluster.records.drills import DrillPassed
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
@@ -23,6 +22,7 @@ from cluster.records.journal import (
     WalletKept,
     read,
 )
+from cluster.records.log import Body, Record
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import Known

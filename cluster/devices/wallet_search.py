@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from cluster.letters.codec import BadLetter, Letter, decode, encode, open_inner
-from cluster.letters.held import HeldList, HeldWalletId
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, decode, encode, open_inner
+from cluster.messages.held import HeldList, HeldWalletId
+from cluster.messages.kinds import (
     Kind,
     NodeStatus,
     OpenList,
@@ -20,8 +21,7 @@ from cluster.letters.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.letters.states import Told
-from cluster.machine.turn import Turn
+from cluster.messages.states import Told
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import VERSION, Backup, BackupError, in_order, judged, others_of

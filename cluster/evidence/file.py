@@ -6,8 +6,8 @@ import msgspec
 from msgspec import Struct
 
 from cluster.evidence.proof import Evidence
-from cluster.letters.codec import decode, encode
-from cluster.letters.kinds import SignedLetter
+from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import SignedLetter
 from cluster.wallets.backup import Backup
 
 __all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]

@@ -15,8 +15,8 @@ from typing import Annotated, TypeVar
 
 from msgspec import Meta, Struct
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import (
     Code,
     Final,
     Kind,
@@ -26,7 +26,7 @@ from cluster.letters.kinds import (
     Request,
     SignedLetter,
 )
-from cluster.letters.statements import read_statement
+from cluster.messages.statements import read_statement
 from cluster.requests.approvals import read_approval
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, understand

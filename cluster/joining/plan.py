@@ -15,9 +15,9 @@ from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 
 from cluster.errors import Misbehaviour
-from cluster.joining.letters import MAX_DEVICES
-from cluster.letters.codec import decode
-from cluster.letters.types import Bytes32
+from cluster.joining.messages import MAX_DEVICES
+from cluster.messages.codec import decode
+from cluster.messages.types import Bytes32
 from cluster.roster.public_part import PublicPart, own_entry
 from cluster.roster.roster import Entry, Name, Roster, check_roster, digest
 from cluster.wallets.charter import FROST_SCHEME, Charter, check_charter

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour
 from cluster.joining.plan import PLAN_VERSION, Plan, Read
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.roster.public_part import PublicPart, own_entry, roster_of
 from cluster.roster.roster import ROSTER_VERSION, NodeEntry, Roster, RosterError
 from cluster.wallets.charter import FROST_SCHEME, Charter, CharterMember

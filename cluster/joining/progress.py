@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.joining.seat import Agreed
+from cluster.joining.participant import Agreed
 
 __all__ = ["OFTEN", "PROGRESS_VERSION", "Progress"]
 

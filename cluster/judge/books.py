@@ -12,9 +12,9 @@ from functools import reduce
 
 from msgspec import structs
 
-from cluster.records.chain import Body
 from cluster.records.clocks import SpendsMoved
 from cluster.records.journal import SignedKept, read
+from cluster.records.log import Body
 from cluster.records.past import Chain, coin_mark, payee_mark
 from cluster.records.sources import SpentUnheard
 from policy.budget.book import Book

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cluster.records.chain import Body
 from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeMoved
 from cluster.records.journal import FrozenKept, ThawedKept
+from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from policy.profile.wording import remaining
 

@@ -14,10 +14,10 @@ from msgspec import Meta, Struct
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from cluster.letters.codec import decode, encode
-from cluster.letters.kinds import Bytes32, Millis
-from cluster.records.chain import Body
+from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import Bytes32, Millis
 from cluster.records.journal import GrantKept, GrantRevoked
+from cluster.records.log import Body
 from curve import tagged_hash
 from policy.judging.grants import Grant
 

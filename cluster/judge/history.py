@@ -12,12 +12,12 @@ from dataclasses import dataclass
 
 from cluster.judge.judgement import NOTHING_SAID
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import Letter, open_inner
-from cluster.letters.kinds import Kind
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
-from cluster.records.chain import Record
+from cluster.messages.codec import Letter, open_inner
+from cluster.messages.kinds import Kind
 from cluster.records.journal import FrozenKept, JudgedKept, RequestKept, SignedKept, ThawedKept, read
+from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import understand
 from cluster.wallets.wallet import Wallet

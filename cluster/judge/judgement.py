@@ -17,11 +17,11 @@ from cluster.judge.grants import Grants
 from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import ShadowWord
 from cluster.judge.swaps import SwapBook
-from cluster.letters.kinds import NO_ID, Decision
 from cluster.machine.step import Now
-from cluster.records.chain import Body
+from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import SignedKept
+from cluster.records.log import Body
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts, Facts

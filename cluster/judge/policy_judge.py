@@ -19,11 +19,11 @@ from cluster.judge.listed import Earlier
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
 from cluster.judge.swaps import SwapBook
-from cluster.letters.kinds import NO_ID, Decision
 from cluster.machine.step import Now
-from cluster.records.chain import Body
+from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import BootKept, ClockKept, HourKept, RecoveredKept, SpendsMoved
 from cluster.records.journal import GrantKept, GrantRevoked, PolicyKept, SignedKept
+from cluster.records.log import Body
 from cluster.records.past import Chain
 from cluster.records.snapshots import SnapshotKept
 from cluster.records.sources import SpentUnheard

@@ -12,9 +12,9 @@ from functools import partial
 from typing import Protocol
 
 from cluster.judge.listed import dated, listed_in
-from cluster.letters.kinds import NO_ID
-from cluster.records.chain import NO_WALLET
+from cluster.messages.kinds import NO_ID
 from cluster.records.journal import PolicyKept, PolicyListsKept
+from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Diff, Direction, compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.judge.profiles import ReadPolicy
-from cluster.letters.kinds import MAX_CODES, Decision
-from cluster.records.chain import NO_WALLET, Body
+from cluster.messages.kinds import MAX_CODES, Decision
+from cluster.records.log import NO_WALLET, Body
 from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
 from policy.judging.facts import Facts
 from policy.judging.judge import judge

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.records.chain import Body
 from cluster.records.journal import read
+from cluster.records.log import Body
 from cluster.records.past import Chain, invoice_mark, swaps_mark
 from cluster.records.snapshots import SnapshotKept
 from cluster.records.swaps import SwapKept, SwapLocked

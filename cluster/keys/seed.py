@@ -15,12 +15,12 @@ from mnemonic import Mnemonic
 from nacl.bindings import crypto_scalarmult_base
 from nacl.signing import SigningKey
 
-from cluster.keys.seed_words import SeedWords
-from cluster.letters.types import LISTED_KEYS
+from cluster.keys.seed_phrase import SeedWords
+from cluster.messages.types import LISTED_KEYS
 from curve import SecretScalar, lone_child
 
 if TYPE_CHECKING:
-    from cluster.letters.codec import Identity
+    from cluster.messages.codec import Identity
 
 __all__ = [
     "ENTROPY_BYTES",

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.letters.codec import BadLetter, open_letter
-from cluster.letters.kinds import NO_ID, Kind, SignedLetter
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, open_letter
+from cluster.messages.kinds import NO_ID, Kind, SignedLetter
 from cluster.records.journal import ComplaintKept
 from cluster.roster.roster import Roster
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.letters.codec import Letter, header_of
-from cluster.letters.kinds import NO_ID, Kind
-from cluster.letters.offline import BundleAsk, BundleTold, Outcome
 from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter, header_of
+from cluster.messages.kinds import NO_ID, Kind
+from cluster.messages.offline import BundleAsk, BundleTold, Outcome
 
 _BEST_FIRST = tuple(Outcome)
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from cluster.letters.kinds import Kind
 from cluster.machine.turn import Turn
+from cluster.messages.kinds import Kind
 
 SIGNING = frozenset(
     {Kind.REQUEST, Kind.PROPOSE, Kind.VERDICT, Kind.NONCES, Kind.ORDER, Kind.PARTIAL_SIGNATURES, Kind.FINAL}

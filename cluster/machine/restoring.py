@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.letters.codec import BadLetter
-from cluster.records.chain import Record
+from cluster.messages.codec import BadLetter
+from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.wallets.scheme import KeygenTrouble
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.records.chain import Record
+from cluster.records.log import Record
 
 
 class Now(Struct, frozen=True):

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import NO_ID, Body, Kind, SignedLetter
 from cluster.machine.step import Notice, Now, Outgoing, Question, Step
-from cluster.records.chain import NO_WALLET, Head, Record
-from cluster.records.chain import Body as Entry
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import NO_ID, Body, Kind, SignedLetter
 from cluster.records.journal import note
+from cluster.records.log import NO_WALLET, Head, Record
+from cluster.records.log import Body as Entry
 from curve import tagged_hash
 
 LETTER_LIFE_MS = 60_000

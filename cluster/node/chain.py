@@ -9,13 +9,13 @@ from collections.abc import Mapping
 
 from cluster.judge.chain_news import ChainNews, Spent
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import NO_ID, Busy, Kind
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import NO_ID, Busy, Kind
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
-from cluster.records.chain import Body
+from cluster.records.log import Body
 from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet

@@ -13,8 +13,9 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.drills import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -23,12 +24,11 @@ from cluster.letters.drills import (
     DrillPsigs,
     DrillRequest,
 )
-from cluster.letters.kinds import Kind, SignedLetter
-from cluster.machine.turn import Turn
+from cluster.messages.kinds import Kind, SignedLetter
 from cluster.node.vault import NoncesGone, Vault
 from cluster.peers.heads import HeadDesk
-from cluster.records.chain import Body
 from cluster.records.drills import DrillPassed, DrillSigned
+from cluster.records.log import Body
 from cluster.requests.approvals import NONCE_LIFE_MS
 from cluster.requests.drills import (
     DRILL_LIFE_MS,

@@ -13,15 +13,15 @@ from dataclasses import dataclass, field
 
 from cluster.judge.frozen import ONCE_IN_MS, Hold
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeSaid
-from cluster.letters.kinds import Kind
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
-from cluster.node.owner_words import Freeze, Thaw
-from cluster.records.chain import Body
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeSaid
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import Freeze, Thaw
 from cluster.records.freezes import FreezeHeard, FreezeIssued, FreezeMoved
 from cluster.records.journal import FrozenKept, ThawedKept
+from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_carried
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.judge.grants import Grants
 from cluster.machine.turn import Turn
 from cluster.node.keygen import KeygenDesk
-from cluster.node.owner_words import GrantEnded, GrantGiven
+from cluster.node.owner_commands import GrantEnded, GrantGiven
 from cluster.records.journal import GrantKept, GrantRevoked
 
 

@@ -7,9 +7,11 @@ failed cannot be taken twice, and on a slow line the coordinator asks twice.
 
 from __future__ import annotations
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.hello import MAX_GREETED
-from cluster.letters.kinds import (
+from cluster.machine.step import Question
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.hello import MAX_GREETED
+from cluster.messages.kinds import (
     NO_ID,
     KeygenCertificate,
     KeygenConsent,
@@ -23,11 +25,8 @@ from cluster.letters.kinds import (
     RecoveryAck,
     SignedLetter,
 )
-from cluster.machine.step import Question
-from cluster.machine.turn import Turn
 from cluster.node.plans import SIGNED, Plan, Plans, Stage
 from cluster.node.vault import Vault
-from cluster.records.chain import Body
 from cluster.records.journal import (
     CharterAnswered,
     CharterKept,
@@ -37,10 +36,11 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
 from cluster.requests.approvals import consent_fault
 from cluster.roster.roster import Roster, digest
-from cluster.wallets.charter_words import charter_lines, participant_names
+from cluster.wallets.charter_summary import charter_lines, participant_names
 from cluster.wallets.scheme import KeygenTrouble
 from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor

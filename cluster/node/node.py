@@ -11,16 +11,16 @@ from collections.abc import Callable
 from cluster.judge.chain_news import ChainNews
 from cluster.judge.profiles import Texts
 from cluster.judge.shadow import Drafting
-from cluster.letters.codec import BadLetter, Letter, open_letter
-from cluster.letters.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
-from cluster.letters.offline import BundleAsk, BundleTold, Reserve
 from cluster.machine.complaints import proof_in
 from cluster.machine.rest import SIGNING
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
-from cluster.node.desks import Desks
+from cluster.messages.codec import BadLetter, Letter, open_letter
+from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
+from cluster.messages.offline import BundleAsk, BundleTold, Reserve
 from cluster.node.granting import heed_grant
-from cluster.node.owner_words import (
+from cluster.node.handlers import Desks
+from cluster.node.owner_commands import (
     AddressesUsed,
     ClockConfirmed,
     CopyShown,
@@ -35,8 +35,8 @@ from cluster.node.owner_words import (
 )
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
-from cluster.records.chain import NO_WALLET
 from cluster.records.clocks import BootKept, ClockKept
+from cluster.records.log import NO_WALLET
 from cluster.records.standing import snapshot_of
 from cluster.wallets.scheme_table import SCHEMES
 

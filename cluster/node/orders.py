@@ -8,8 +8,9 @@ from __future__ import annotations
 from itertools import pairwise
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter, encode
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, encode
+from cluster.messages.kinds import (
     NO_ID,
     Final,
     Gone,
@@ -18,8 +19,7 @@ from cluster.letters.kinds import (
     PartialSignatures,
     SignerPart,
 )
-from cluster.letters.statements import statement_of
-from cluster.machine.turn import Turn
+from cluster.messages.statements import statement_of
 from cluster.node.chain import keep_facts
 from cluster.node.swaps import keep_swaps
 from cluster.node.ticket import Ticket, TicketTrace

@@ -13,13 +13,12 @@ from functools import partial
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts, texts_of
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
-from cluster.letters.offline import TRIP_MS
-from cluster.letters.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
-from cluster.letters.states import ChangeState
 from cluster.machine.turn import Turn
-from cluster.records.chain import Body
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
+from cluster.messages.offline import TRIP_MS
+from cluster.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
+from cluster.messages.states import ChangeState
 from cluster.records.changes import (
     ChangeDelayed,
     ChangeEnded,
@@ -27,6 +26,7 @@ from cluster.records.changes import (
     ChangeProposed,
     ConsentKept,
 )
+from cluster.records.log import Body
 from cluster.requests.policy_changes import Consent, Terms, consent_in, lacking, may_say, rule_of
 from cluster.roster.roster import Roster
 from policy.budget.clock import SPREAD_MS

@@ -8,9 +8,9 @@ back.
 from __future__ import annotations
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import Kind, PersonReceipt, PersonSays, SignedLetter
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedLetter
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.node.verdicts import Verdicts

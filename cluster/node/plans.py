@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Letter, decode, stored_letter
-from cluster.letters.kinds import NO_ID, KeygenFault, SignedLetter
-from cluster.letters.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
+from cluster.messages.codec import BadLetter, Letter, decode, stored_letter
+from cluster.messages.kinds import NO_ID, KeygenFault, SignedLetter
+from cluster.messages.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
 from cluster.node.vault import Vault
-from cluster.records.chain import Body
 from cluster.records.journal import (
     CharterAnswered,
     CharterKept,
@@ -28,6 +27,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletKept,
 )
+from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Profiles, Texts
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import Kind, WalletState
 from cluster.machine.step import Question
 from cluster.machine.turn import Turn
-from cluster.node.heard_changes import HeardChanges
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import Kind, WalletState
 from cluster.node.own_changes import Changes
+from cluster.node.peer_changes import HeardChanges
 from cluster.node.plans import Plan
-from cluster.records.chain import NO_WALLET, Body
+from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import open_carried
 from cluster.requests.policy_changes import hopeless, rule_of
 from cluster.roster.roster import Roster

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.letters.codec import Letter
-from cluster.letters.held import (
+from cluster.machine.step import Now
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.held import (
     MAX_HELD_PARTS,
     MAX_HELD_REQUESTS,
     MAX_HELD_WALLETS,
@@ -21,11 +23,9 @@ from cluster.letters.held import (
     HeldWalletId,
     HeldWord,
 )
-from cluster.letters.hello import RESTART_EVERY_MS
-from cluster.letters.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedLetter
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.node.owner_words import AddressesUsed
+from cluster.messages.hello import RESTART_EVERY_MS
+from cluster.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedLetter
+from cluster.node.owner_commands import AddressesUsed
 from cluster.node.plans import Plan
 from cluster.node.tickets import Tickets, tell
 from cluster.records.journal import UsedKept

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 
 from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
-from cluster.letters.kinds import NO_ID
+from cluster.messages.kinds import NO_ID
 from cluster.node.vault import Vault
-from cluster.records.chain import Record
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import CopyConfirmed, RosterKept, WalletComplete, WalletKept, note
+from cluster.records.log import Record
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.scheme import KeygenTrouble

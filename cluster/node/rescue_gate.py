@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedLetter
-from cluster.letters.offline import BundleTold, Reserve
-from cluster.letters.signing import Final, Order
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedLetter
+from cluster.messages.offline import BundleTold, Reserve
+from cluster.messages.signing import Final, Order
 from cluster.node.tickets import Tickets
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, understand

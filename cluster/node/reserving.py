@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import Kind, OrderEntry, PolicyConsent
-from cluster.letters.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
 from cluster.machine.turn import Topic, Turn
-from cluster.node.heard_changes import Heard, HeardChanges
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import Kind, OrderEntry, PolicyConsent
+from cluster.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
+from cluster.node.peer_changes import Heard, HeardChanges
 from cluster.node.signing import SigningDesk
 from cluster.node.vault import reserved_for
 from cluster.peers.heartbeats import BeatDesk

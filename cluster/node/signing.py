@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import (
+from cluster.machine.step import Notice
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import (
     NO_ID,
     Busy,
     Decision,
@@ -19,8 +21,6 @@ from cluster.letters.kinds import (
     Propose,
     SignedLetter,
 )
-from cluster.machine.step import Notice
-from cluster.machine.turn import Turn
 from cluster.node.orders import Orders
 from cluster.node.people import People
 from cluster.node.ticket import State

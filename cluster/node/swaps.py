@@ -5,11 +5,11 @@ from __future__ import annotations
 from itertools import islice
 
 from cluster.judge.judgement import NOTHING_SAID, Judge
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Kind
-from cluster.letters.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.machine.turn import Turn
-from cluster.requests.shelf import HasQuota
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Kind
+from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.requests.request_store import HasQuota
 from cluster.requests.subject import Subject
 from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster

@@ -14,8 +14,9 @@ from enum import StrEnum
 from msgspec.structs import replace
 
 from cluster.judge.judgement import Judgement
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import (
     MAX_CODES,
     NO_ID,
     Decision,
@@ -25,12 +26,11 @@ from cluster.letters.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.machine.turn import Turn
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedKept, SignedKept, WaitKept
 from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
-from cluster.requests.shelf import MAY_BE_SIGNED, Trace, used_up
+from cluster.requests.request_store import MAY_BE_SIGNED, Trace, used_up
 from cluster.requests.subject import Subject, understand
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts

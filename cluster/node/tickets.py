@@ -9,9 +9,10 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge, Judgement, OwnerWord, Words
-from cluster.letters.codec import BadLetter, Letter, header_of, stored_letter
-from cluster.letters.held import HeldParts, HeldRequest, HeldWord
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, header_of, stored_letter
+from cluster.messages.held import HeldParts, HeldRequest, HeldWord
+from cluster.messages.kinds import (
     NO_ID,
     Decision,
     Gone,
@@ -23,12 +24,10 @@ from cluster.letters.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.machine.turn import Turn
 from cluster.node.commitments import Commitments
-from cluster.node.people_words import PeopleWords
+from cluster.node.people_replies import PeopleWords
 from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.node.waits import Waits
-from cluster.records.chain import Body
 from cluster.records.held import SessionKept
 from cluster.records.journal import (
     AnswerKept,
@@ -43,10 +42,11 @@ from cluster.records.journal import (
     WaitKept,
     read,
 )
+from cluster.records.log import Body
 from cluster.records.past import Chain, coin_mark, spend_mark
 from cluster.records.snapshots import SnapshotKept
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.shelf import FAILED_WINDOW_MS, Shelf
+from cluster.requests.request_store import FAILED_WINDOW_MS, Shelf
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import NOTHING_SAID, Judge
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
 from cluster.node.tickets import Tickets
 from cluster.peers.heads import HeadDesk
 from cluster.requests.bad_request import BadRequest

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge, Judgement
-from cluster.letters.codec import Letter, open_inner
-from cluster.letters.kinds import (
+from cluster.machine.step import Notice, Question
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter, open_inner
+from cluster.messages.kinds import (
     MAX_CODES,
     NO_ID,
     Busy,
@@ -21,10 +23,8 @@ from cluster.letters.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.machine.step import Notice, Question
-from cluster.machine.turn import Turn
 from cluster.node.chain import keep_facts
-from cluster.node.owner_words import Answer
+from cluster.node.owner_commands import Answer
 from cluster.node.rescue_gate import check_asker, may_ask
 from cluster.node.swaps import keep_swaps
 from cluster.node.ticket import State, Ticket

@@ -6,17 +6,17 @@ from dataclasses import dataclass
 from functools import partial
 
 from cluster.errors import StateError
-from cluster.letters.codec import BadLetter
-from cluster.letters.kinds import NO_ID, KeygenFault, Kind, SignedLetter
-from cluster.letters.offline import Drilled
-from cluster.letters.states import Stage
 from cluster.machine.turn import Turn
-from cluster.node.owner_words import Answer, CopyShown, PolicyProposed, QuarantineEnded
+from cluster.messages.codec import BadLetter
+from cluster.messages.kinds import NO_ID, KeygenFault, Kind, SignedLetter
+from cluster.messages.offline import Drilled
+from cluster.messages.states import Stage
+from cluster.node.owner_commands import Answer, CopyShown, PolicyProposed, QuarantineEnded
 from cluster.node.plans import Plan
 from cluster.offline import changes
 from cluster.offline.owner import Owner
+from cluster.offline.round_trip import Visit, refusing
 from cluster.offline.signing import sign
-from cluster.offline.visit import Visit, refusing
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.requests.drills import alone, round_id
 from cluster.wallets.scheme import Signer

@@ -6,13 +6,13 @@ from contextlib import suppress
 from functools import partial
 
 from cluster.errors import ConfigError
-from cluster.letters.codec import BadLetter, open_inner
-from cluster.letters.kinds import Kind
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.kinds import Kind
 from cluster.node.own_changes import Pending
-from cluster.node.owner_words import NothingToAnswer, PolicyProposed
+from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.offline.owner import Owner
-from cluster.offline.visit import Visit
+from cluster.offline.round_trip import Visit
 from policy.profile.wording import remaining
 
 

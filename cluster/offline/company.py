@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, encode, open_inner
-from cluster.letters.kinds import NO_ID, Kind
-from cluster.letters.offline import Bundle, Pool, Quorum, Reserved
+from cluster.messages.codec import BadLetter, encode, open_inner
+from cluster.messages.kinds import NO_ID, Kind
+from cluster.messages.offline import Bundle, Pool, Quorum, Reserved
 from cluster.requests.approvals import Approval, check_cluster, read_approval
 from cluster.requests.bundles import most_quorums, seat_of
 from cluster.requests.subject import Subject

@@ -9,10 +9,10 @@ from hashlib import sha256
 
 from msgspec import Struct
 
+from cluster.airgap.limits import MAGIC
 from cluster.errors import UsageError
-from cluster.forms.limits import MAGIC
-from cluster.letters.codec import decode, encode
-from cluster.letters.types import Bytes32, SignedLetter
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32, SignedLetter
 
 BUNDLE_VERSION = 1
 _CHECK_BYTES = 4
@@ -31,7 +31,7 @@ class Back(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class TableSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the table of a meeting answers to a device that joins (`cluster.joining.letters.Heard`)."""
+    """What the table of a meeting answers to a device that joins (`cluster.joining.messages.Heard`)."""
 
     meeting: Bytes32
     heard: bytes

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from cluster.machine.step import Question
-from cluster.node.owner_words import Answer
+from cluster.node.owner_commands import Answer
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
 

@@ -11,15 +11,15 @@ from typing import Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.letters.codec import decode, encode
-from cluster.letters.offline import Pool
-from cluster.letters.types import Bytes32, Count
 from cluster.machine.turn import Turn
+from cluster.messages.codec import decode, encode
+from cluster.messages.offline import Pool
+from cluster.messages.types import Bytes32, Count
 from cluster.node.vault import Vault
 from cluster.records.offline import PoolMoved
 from cluster.records.past import Chain
 from cluster.requests.bundles import pool_digest
-from cluster.requests.request_words import request_words
+from cluster.requests.confirmation_code import request_words
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 

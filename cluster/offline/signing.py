@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from functools import partial
 
 from cluster.errors import NonceError, Refused, one_line
-from cluster.letters.codec import BadLetter
-from cluster.letters.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
-from cluster.letters.offline import SignedOffline
-from cluster.letters.statements import statement_of
 from cluster.machine.turn import Turn
-from cluster.node.owner_words import NothingToAnswer
+from cluster.messages.codec import BadLetter
+from cluster.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
+from cluster.messages.offline import SignedOffline
+from cluster.messages.statements import statement_of
+from cluster.node.owner_commands import NothingToAnswer
 from cluster.node.ticket import State, Ticket
 from cluster.offline.company import Company, read_companies
 from cluster.offline.owner import Owner
-from cluster.offline.visit import Visit
+from cluster.offline.round_trip import Visit
 from cluster.records.journal import SignedKept
 from cluster.requests.bundles import seat_of
 from cluster.wallets.scheme import Signer

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refused, UsageError, Waiting
-from cluster.letters.offline import BundleTold, Outcome
+from cluster.messages.offline import BundleTold, Outcome
 from cluster.roster.roster import Roster
 
 _SAYS: dict[Outcome, tuple[type[ClusterError], str]] = {

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.codec import Letter
+from cluster.messages.codec import Letter
 
 LIVES_ANSWERED = 8
 """So many lives (boot ids) of one peer are answered at a time, however often it starts."""

@@ -13,9 +13,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import Letter
-from cluster.letters.kinds import ClockAsk, ClockSaid, Kind
 from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter
+from cluster.messages.kinds import ClockAsk, ClockSaid, Kind
 from cluster.peers.answer_rate import Answering
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
 from cluster.roster.roster import Roster

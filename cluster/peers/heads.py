@@ -13,16 +13,16 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.judge.judgement import Judge, Judgement
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedLetter
-from cluster.letters.statements import read_statement
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedLetter
+from cluster.messages.statements import read_statement
 from cluster.peers.answer_rate import Answering
 from cluster.peers.heartbeats import BeatDesk
-from cluster.records.chain import NO_ANCHOR, Anchored, Body, Head, Record
 from cluster.records.clocks import BootKept, RecoveredKept
 from cluster.records.heads import LineageKept, QuarantineKept
+from cluster.records.log import NO_ANCHOR, Anchored, Body, Head, Record
 from cluster.records.past import Chain
 from cluster.records.snapshots import SnapshotKept
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried

@@ -10,16 +10,16 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.heads import MAX_WALLETS, TAG_BYTES
-from cluster.letters.kinds import Beats, Heartbeat, Kind, SignedLetter, WalletBeat
-from cluster.letters.statements import Statement, read_statement, statement_of
 from cluster.machine.clocks_apart import Apart, OtherClocks, apart
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import LETTER_LIFE_MS, Turn
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.heads import MAX_WALLETS, TAG_BYTES
+from cluster.messages.kinds import Beats, Heartbeat, Kind, SignedLetter, WalletBeat
+from cluster.messages.statements import Statement, read_statement, statement_of
 from cluster.peers.lives import ROLLED_BACK, Doubt, Lives
-from cluster.records.chain import Body
 from cluster.records.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
+from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.heads import MAX_STATEMENTS
-from cluster.letters.statements import Statement
+from cluster.messages.heads import MAX_STATEMENTS
+from cluster.messages.statements import Statement
 
 TWO_LIVES = "peer-two-lives"
 """Two processes of one node are running at once."""

@@ -14,11 +14,11 @@ from cluster.errors import ClusterError, PeerError, UsageError
 from cluster.machine.step import Now
 from cluster.phone.phone import Phone
 from cluster.phone.selfcheck import check_answers
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from taproot import require_c_backend
 
 if TYPE_CHECKING:
-    from cluster.phone.carrying import Carrying
+    from cluster.phone.airgap import Carrying
 
 __all__ = ["READY", "BrowserPhone", "BrowserWorld"]
 

@@ -7,12 +7,12 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.errors import StateError, WrongPassphrase
+from cluster.joining.participant import Me
 from cluster.joining.party import part_of
 from cluster.joining.planning import TREASURER
-from cluster.joining.seat import Me
 from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode, encode
+from cluster.messages.codec import decode, encode
 from cluster.phone.world import Journal, World
 from cluster.roster.public_part import write_public_part
 from cluster.roster.roster import Name, NameOrNone

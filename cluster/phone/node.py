@@ -7,23 +7,23 @@ from contextlib import contextmanager
 
 from msgspec import Struct, to_builtins
 
+from cluster.admin.facts import called, text_of
+from cluster.admin.node_handler import NodeDesk
+from cluster.admin.proofs import proof_of
 from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode, encode
-from cluster.letters.types import Bytes32, SignedLetter
 from cluster.machine.step import Now, Step
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32, SignedLetter
 from cluster.node.node import Node
 from cluster.node.plans import Stage
-from cluster.owner.facts import called, text_of
-from cluster.owner.node_desk import NodeDesk
-from cluster.owner.proofs import proof_of
 from cluster.phone.others import Others, is_verdict
 from cluster.phone.parcel import Papers
 from cluster.phone.running import SIGNATURE_BYTES, Running
 from cluster.phone.vault import AskingJudge, LentVault, locked
 from cluster.phone.world import Journal, World
-from cluster.records.chain import GENESIS, NO_ANCHOR, Anchored, Head
 from cluster.records.listed import Listed
+from cluster.records.log import GENESIS, NO_ANCHOR, Anchored, Head
 from cluster.records.snapshots import EVERY
 from cluster.requests.subject import request_number
 from cluster.roster.roster import Roster, digest

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.letters.codec import BadLetter, header_of, open_inner
-from cluster.letters.kinds import Decision, Kind, SignedLetter, Verdict
+from cluster.messages.codec import BadLetter, header_of, open_inner
+from cluster.messages.kinds import Decision, Kind, SignedLetter, Verdict
 from cluster.roster.roster import Roster
 
 __all__ = ["Others", "is_verdict"]

@@ -7,8 +7,8 @@ from msgspec import Struct
 from cluster.errors import ConfigError, StateError
 from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode, encode
-from cluster.letters.types import Bytes32, Count
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32, Count
 from cluster.phone.device import DEVICE_VERSION, DeviceKept
 from curve import tagged_hash
 

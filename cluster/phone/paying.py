@@ -9,22 +9,22 @@ from dataclasses import dataclass
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from cluster.admin.app_views import invoices_of
+from cluster.admin.facts import called
 from cluster.errors import PeerError, StateError
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode, encode, stored_letter
-from cluster.letters.kinds import NO_ID, Request
+from cluster.messages.codec import decode, encode, stored_letter
+from cluster.messages.kinds import NO_ID, Request
 from cluster.node.ticket import State
-from cluster.owner.facts import called
-from cluster.owner.screens import invoices_of
 from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
 from cluster.phone.world import Journal, World
-from cluster.records.chain import Record
 from cluster.records.journal import RequestKept, SignedKept, read
+from cluster.records.log import Record
 from cluster.records.swaps import SwapLocked
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.errands import (
+from cluster.requests.phone_requests import (
     Draw,
     Drawn,
     Errand,

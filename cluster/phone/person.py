@@ -6,21 +6,21 @@ from collections.abc import Mapping
 
 from msgspec import to_builtins
 
+from cluster.admin.app_views import invoices_of, payments_of
+from cluster.admin.facts import text_of
+from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person
 from cluster.devices.person_book import PersonBook
 from cluster.devices.person_requests import RequestView
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import Seed
-from cluster.letters.kinds import Decision
 from cluster.machine.step import Now, Step
-from cluster.owner.facts import text_of
-from cluster.owner.screens import invoices_of, payments_of
-from cluster.owner.wallet_facts import wallet_facts
+from cluster.messages.kinds import Decision
 from cluster.phone.parcel import Papers
 from cluster.phone.running import Running
 from cluster.phone.world import Journal, World
-from cluster.requests.request_words import request_words
+from cluster.requests.confirmation_code import request_words
 from cluster.roster.roster import Roster, digest
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
-from cluster.joining.door import DoorLink, answer_to
+from cluster.joining.gateway import DoorLink, answer_to
 from cluster.joining.invitation import Invitation
 from cluster.joining.plan import Read
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode
+from cluster.messages.codec import decode
 from cluster.phone.device import (
     DEVICE_VERSION,
     DeviceKept,
@@ -23,21 +23,21 @@ from cluster.phone.device import (
     sealed,
     unsealed,
 )
-from cluster.phone.making import made
-from cluster.phone.meeting import JOINING, Meeting, look, progress_of
+from cluster.phone.keygen import made
 from cluster.phone.node import PhoneNode, new_anchor
+from cluster.phone.pairing import JOINING, Meeting, look, progress_of
 from cluster.phone.parcel import Parcel, packed, read_parcel, unpacked
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
 from cluster.phone.world import TRIP, Journal, World, called
-from cluster.records.chain import NO_WALLET, Record
 from cluster.records.journal import RosterKept, note, read
+from cluster.records.log import NO_WALLET, Record
 from cluster.roster.roster import NAME, Roster
 from cluster.settings.files import profile_of_texts
 
 if TYPE_CHECKING:
-    from cluster.phone.carrying import Carrying
+    from cluster.phone.airgap import Carrying
 
 __all__ = ["Phone"]
 
@@ -231,7 +231,7 @@ class Phone:
     @property
     def carrying(self) -> Carrying:
         """Its trips to an offline device."""
-        from cluster.phone.carrying import Carrying
+        from cluster.phone.airgap import Carrying
 
         running = self._need_running()
         if not isinstance(running, PhoneNode):

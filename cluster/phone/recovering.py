@@ -7,13 +7,13 @@ from contextlib import suppress
 from cluster.errors import ConfigError
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
-from cluster.letters.codec import decode
+from cluster.messages.codec import decode
 from cluster.node.recovering import records_again
 from cluster.phone.device import DEVICE_VERSION, DeviceKept, sealed
 from cluster.phone.parcel import Papers
 from cluster.phone.world import World
-from cluster.records.chain import Record
 from cluster.records.journal import RosterKept, UsedKept, note
+from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.backup import BackupError, read_backup

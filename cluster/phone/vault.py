@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from cluster.judge.judgement import Judgement, Words
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.keys.seed import Secrets
-from cluster.letters.kinds import Decision
 from cluster.machine.step import Now
+from cluster.messages.kinds import Decision
 from cluster.node.vault import Vault
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import Charter

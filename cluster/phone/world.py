@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from cluster.errors import PeerError, StorageFault, one_line
-from cluster.joining.door import DONE
+from cluster.joining.gateway import DONE
 from cluster.machine.step import Now
-from cluster.records.chain import Record
+from cluster.records.log import Record
 
 __all__ = ["TRIP", "Journal", "World", "called"]
 

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.holdings.book import Book
-from cluster.holdings.reach import reach
-from cluster.holdings.sync import follow
 from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.backends import reach
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import CoinFacts
 from taproot import OutPoint

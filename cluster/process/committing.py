@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.records.chain import Head, Record
+from cluster.records.log import Head, Record
 from cluster.state_store.mirror import Mirror, NoMirror
 from cluster.storage.anchor import Anchor
 from cluster.storage.store import Store

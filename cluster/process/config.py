@@ -19,9 +19,9 @@ from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, 
 from policy.profile.tree import Mapping as Group
 
 if TYPE_CHECKING:
-    from cluster.holdings.places import ChainPlace
-    from cluster.process.door_config import DoorConfig
+    from cluster.process.gateway_config import DoorConfig
     from cluster.state_store.config import StorePlace
+    from cluster.walletdb.backend_config import ChainPlace
 
 __all__ = ["BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
@@ -77,7 +77,7 @@ class Config:
 
 def write_config(config: Config) -> bytes:
     """The file that `assent init` leaves."""
-    from cluster.process.door_config import write_door, written_list
+    from cluster.process.gateway_config import write_door, written_list
     from cluster.state_store.config import quoted, write_place
 
     lines = [
@@ -101,7 +101,7 @@ def write_config(config: Config) -> bytes:
         lines += ["# Where a coordinator is reached now, if not where the roster says.", "coordinators:"]
         lines += [f"  {name}: {endpoint}" for name, endpoint in config.coordinators.items()]
     if config.chain:
-        from cluster.holdings.places import write_chain
+        from cluster.walletdb.backend_config import write_chain
 
         lines += write_chain(config.chain)
     if config.open_requests:
@@ -197,13 +197,13 @@ def _store(tree: Node) -> StorePlace:
 
 
 def _chain(tree: Node) -> tuple[ChainPlace, ...]:
-    from cluster.holdings.places import read_chain
+    from cluster.walletdb.backend_config import read_chain
 
     return read_chain(tree)
 
 
 def _door(tree: Node) -> DoorConfig:
-    from cluster.process.door_config import read_door
+    from cluster.process.gateway_config import read_door
 
     return read_door(tree)
 

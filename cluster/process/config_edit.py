@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cluster.holdings.places import ChainPlace, write_chain
 from cluster.process.config import parse_config, read_config, write_config
 from cluster.settings.reading import read_settings_text
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
+from cluster.walletdb.backend_config import ChainPlace, write_chain
 from policy.profile.tree import Mapping
 
 __all__ = ["store_chain"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 
-from cluster.records.chain import Body
 from cluster.records.journal import (
     AddressKept,
     ClosedKept,
@@ -15,6 +14,7 @@ from cluster.records.journal import (
     RequestKept,
     note,
 )
+from cluster.records.log import Body
 from cluster.records.snapshots import EVERY, SnapshotKept
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store

@@ -23,7 +23,7 @@ import zmq
 
 from cluster.machine.step import Notice, Now, Outgoing, Question, Step
 from cluster.process.control_socket import ControlServer
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.transport import Arrived, Links, Oversize, Pollable, check_size
 
 __all__ = [

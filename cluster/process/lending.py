@@ -7,10 +7,10 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from cluster.admin.sessions import SESSION_ACTS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.keys.seed import Keys, TransportKey
-from cluster.letters.codec import Identity
-from cluster.owner.sessions import SESSION_ACTS, Sessions, token_digest
+from cluster.messages.codec import Identity
 from cluster.process.control_socket import Reply, control_call
 from cluster.process.driver import system_clock
 from cluster.process.party import Party

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from cluster.errors import ConfigError, StateError, WrongPassphrase
 from cluster.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
 from cluster.keys.seed import Keys, Seed
-from cluster.letters.codec import decode
-from cluster.letters.kinds import NO_ID
+from cluster.messages.codec import decode
+from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
 from cluster.process.device_snapshots import NEEDED, put_away
-from cluster.records.chain import NO_WALLET, Body, Head, Record
 from cluster.records.journal import PolicyKept, RosterKept, note, read
+from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
 from cluster.storage.datadir import DataDir, DataDirLock

@@ -17,13 +17,13 @@ from cluster.errors import ConfigError, StateError
 from cluster.process.control_socket import ControlServer, Reply
 from cluster.process.driver import Driver, NoTranscript, Transcript, system_clock
 from cluster.process.party import Party
-from cluster.requests.shelf import HasQuota
+from cluster.requests.request_store import HasQuota
 from cluster.storage.transcript_file import TranscriptFile
 from cluster.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
 if TYPE_CHECKING:
-    from cluster.owner.node_desk import Desk
+    from cluster.admin.node_handler import Desk
 
 __all__ = [
     "Ready",

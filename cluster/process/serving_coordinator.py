@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from cluster.admin.evidence import EvidenceDesk, Held
 from cluster.coordinator.plans import Stage
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
-from cluster.letters.kinds import NO_ID, SignedLetter
-from cluster.owner.evidence import EvidenceDesk, Held
+from cluster.messages.kinds import NO_ID, SignedLetter
 from cluster.process.committing import Committing
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver, system_clock
@@ -51,7 +51,7 @@ LOOK_MS = 1_000
 
 
 class PhoneLinks(Links, Protocol):
-    """The connections of phones (`cluster.door`), which this room does not know."""
+    """The connections of phones (`cluster.gateway`), which this room does not know."""
 
     where: str
 
@@ -83,7 +83,7 @@ def serve_coordinator(
 
     With a `transcript` every letter it hears and says is appended to that file. `beside` opens what it has beside it.
     """
-    from cluster.owner.coordinator_desk import CoordinatorDesk
+    from cluster.admin.coordinator_handler import CoordinatorDesk
 
     roster = party.need_roster()
     entry = roster.coordinator(party.part.identity)

@@ -9,10 +9,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.admin.evidence import EvidenceDesk, Held
 from cluster.keys.seed import Keys
-from cluster.letters.kinds import NO_ID
 from cluster.machine.step import Notice, Now, Question, Step
-from cluster.owner.evidence import EvidenceDesk, Held
+from cluster.messages.kinds import NO_ID
 from cluster.process.committing import Committing, anchoring
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
@@ -31,7 +31,7 @@ from cluster.process.serving import (
     transcript_at,
 )
 from cluster.process.state_mirror import begin_mirror
-from cluster.records.chain import Anchored
+from cluster.records.log import Anchored
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
@@ -85,7 +85,7 @@ def serve_node(
     `rescuers` are members of the roster (identity keys) who gather a rescue, and where each listens.
     `judge_of` makes the judge of the node with this identity key; a test may give another.
     """
-    from cluster.owner.node_desk import NodeDesk
+    from cluster.admin.node_handler import NodeDesk
     from cluster.process.lending import lending, terminals
 
     blind(os.urandom(32))

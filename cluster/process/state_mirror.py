@@ -53,7 +53,7 @@ def open_store(place: StorePlace, keys: Keys) -> StateStore:
         raise ConfigError(
             "`kind: vss` needs the package protobuf, which is not installed: install assent[vss]"
         ) from None
-    from cluster.state_store.http_line import HttpLine
+    from cluster.state_store.http_connection import HttpLine
 
     line = HttpLine(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
     if place.token_file is not None:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.letters.kinds import Bytes32, Code, Count, Millis, SignedLetter
-from cluster.letters.policies import ProfileText
-from cluster.records.chain import Body
+from cluster.messages.kinds import Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.policies import ProfileText
+from cluster.records.log import Body
 
 Payees = tuple[tuple[Bytes32, bytes], ...]
 """Lists of payees, each with its digest and packed (`policy.profile.payee_lists`)."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.letters.kinds import Bytes16, Millis
-from cluster.records.chain import Body
+from cluster.messages.kinds import Bytes16, Millis
+from cluster.records.log import Body
 
 
 class BootKept(Body, frozen=True):

@@ -6,8 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.letters.kinds import MAX_NODES, Bytes32, Code, Count, Millis, SignedLetter
-from cluster.records.chain import Body
+from cluster.messages.kinds import MAX_NODES, Bytes32, Code, Count, Millis, SignedLetter
+from cluster.records.log import Body
 
 
 class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

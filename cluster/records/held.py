@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.letters.kinds import Bytes32, SignedLetter, SignerPart
-from cluster.records.chain import Body
+from cluster.messages.kinds import Bytes32, SignedLetter, SignerPart
+from cluster.records.log import Body
 
 
 class SessionKept(Body, frozen=True):

@@ -10,8 +10,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.letters.codec import decode, encode
-from cluster.letters.kinds import (
+from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import (
     Ack,
     Bytes32,
     Bytes64,
@@ -24,8 +24,7 @@ from cluster.letters.kinds import (
     SignerPart,
     TaskSignatures,
 )
-from cluster.letters.policies import ProfileText
-from cluster.records.chain import NO_WALLET, Body, Record
+from cluster.messages.policies import ProfileText
 from cluster.records.changes import (
     ChangeAnswered,
     ChangeDelayed,
@@ -41,6 +40,7 @@ from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeIssued, FreezeMoved
 from cluster.records.heads import LineageKept, PeerDoubted, PeerHeads, PeerTrusted, QuarantineKept
 from cluster.records.held import SessionKept, WalletHeld
+from cluster.records.log import NO_WALLET, Body, Record
 from cluster.records.offline import KeygenDealt, OfflineHeard, PoolDrawn, PoolKept, PoolMoved, VisitKept
 from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
 from cluster.records.snapshots import SnapshotKept

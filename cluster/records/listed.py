@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from cluster.records.chain import Head, Record
 from cluster.records.journal import read
+from cluster.records.log import Head, Record
 from cluster.records.past import Placed, marks_of
 from cluster.records.snapshots import SnapshotKept, unpacked
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.letters.kinds import Bytes32, Count, SignedLetter
-from cluster.records.chain import Body
+from cluster.messages.kinds import Bytes32, Count, SignedLetter
+from cluster.records.log import Body
 
 
 class VisitKept(Body, frozen=True):

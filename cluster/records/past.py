@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Protocol
 
-from cluster.letters.codec import BadLetter, header_of
-from cluster.records.chain import Body, Head, Record
+from cluster.messages.codec import BadLetter, header_of
 from cluster.records.journal import (
     AnswerKept,
     ClosedKept,
@@ -20,6 +19,7 @@ from cluster.records.journal import (
     SignedKept,
     read,
 )
+from cluster.records.log import Body, Head, Record
 from cluster.records.swaps import SwapKept, SwapLocked
 from curve import tagged_hash
 

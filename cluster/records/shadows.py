@@ -6,15 +6,15 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.letters.kinds import (
+from cluster.messages.kinds import (
     Bytes32,
     Code,
     Count,
 )
-from cluster.records.chain import Body
 from cluster.records.changes import (
     Payees,
 )
+from cluster.records.log import Body
 
 Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 """An outpoint: txid in internal order, and output index."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from cluster.letters.kinds import Bytes32, Code, Millis
-from cluster.records.chain import Body
+from cluster.messages.kinds import Bytes32, Code, Millis
+from cluster.records.log import Body
 from curve import tagged_hash
 
 EVERY = 4_000

@@ -6,8 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from cluster.letters.types import Bytes32, Count, Millis
-from cluster.records.chain import Body
+from cluster.messages.types import Bytes32, Count, Millis
+from cluster.records.log import Body
 
 Sats = Annotated[int, Meta(ge=0, le=2**53)]
 Where = Annotated[str, Meta(max_length=500)]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from cluster.records.chain import Body, Head, Record
 from cluster.records.journal import AddressKept, FinalKept, RequestKept, SignedKept, UsedKept, read
+from cluster.records.log import Body, Head, Record
 from cluster.records.past import Placed
 from cluster.records.snapshots import SnapshotKept, digest_of, packed
 

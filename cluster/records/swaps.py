@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.letters.swaps import Terms
-from cluster.letters.types import Bytes32, Millis
-from cluster.records.chain import Body
+from cluster.messages.swaps import Terms
+from cluster.messages.types import Bytes32, Millis
+from cluster.records.log import Body
 
 
 class SwapKept(Body, frozen=True):

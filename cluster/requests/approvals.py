@@ -6,8 +6,8 @@ from collections.abc import Set
 
 from msgspec import Struct
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import (
     NO_ID,
     Body,
     ClockRelay,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.letters.codec import BadLetter, Letter, open_inner
-from cluster.letters.kinds import Header, Kind, SignedLetter
-from cluster.letters.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
-from cluster.letters.statements import read_statement
+from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.kinds import Header, Kind, SignedLetter
+from cluster.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
+from cluster.messages.statements import read_statement
 from cluster.requests.approvals import check_cluster, check_peer
 from cluster.roster.roster import Roster
 from curve import tagged_hash

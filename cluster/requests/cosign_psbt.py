@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.letters.kinds import Cosigned, SignerPart
+from cluster.messages.kinds import Cosigned, SignerPart
 from cluster.requests.subject import Subject
 from cluster.wallets.outputs import aggregate_key, participant_keys
 from cluster.wallets.routes import Route

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.drills import DrillRequest, DrillRound
-from cluster.letters.offline import Drilled
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.drills import DrillRequest, DrillRound
+from cluster.messages.offline import Drilled
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Blame, Signer

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Mouth, open_inner
-from cluster.letters.intent import Intent, Outpoint, Payment
-from cluster.letters.kinds import NO_ID, Kind, SignedLetter
+from cluster.messages.codec import BadLetter, Mouth, open_inner
+from cluster.messages.intent import Intent, Outpoint, Payment
+from cluster.messages.kinds import NO_ID, Kind, SignedLetter
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.judging.intents import Intent as Intended

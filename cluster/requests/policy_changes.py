@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.policies import PolicyChange, PolicyConsent
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.policies import PolicyChange, PolicyConsent
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare

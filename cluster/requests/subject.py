@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 
 from msgspec import Struct
 
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import (
     MAX_INPUTS,
     MAX_NOTE_CHARS,
     MAX_PSBT_BYTES,

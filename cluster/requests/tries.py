@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.requests.shelf import FAILED_WINDOW_MS, HasQuota
+from cluster.requests.request_store import FAILED_WINDOW_MS, HasQuota
 
 
 class Tries:

@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.letters.codec import decode, encode
+from cluster.messages.codec import decode, encode
 from cluster.roster.roster import (
     ROSTER_VERSION,
     ClientEntry,

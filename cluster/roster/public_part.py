@@ -13,9 +13,9 @@ from msgspec import Meta, Struct
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from cluster.letters.codec import Identity, decode, encode
-from cluster.letters.kinds import Bytes32, Bytes33
-from cluster.letters.types import LISTED_KEYS
+from cluster.messages.codec import Identity, decode, encode
+from cluster.messages.kinds import Bytes32, Bytes33
+from cluster.messages.types import LISTED_KEYS
 from cluster.roster.roster import (
     MAX_ROLES,
     ROSTER_VERSION,

@@ -15,8 +15,8 @@ from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 from nacl.pwhash import argon2id
 
-from cluster.letters.kinds import MAX_NODES, Bytes32, Bytes33, Count
-from cluster.letters.types import LISTED_KEYS
+from cluster.messages.kinds import MAX_NODES, Bytes32, Bytes33, Count
+from cluster.messages.types import LISTED_KEYS
 from curve import Point, lone_child, tagged_hash
 
 ROSTER_VERSION = 1

@@ -8,8 +8,8 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.letters.types import Bytes32, Count, Millis
-from cluster.records.chain import GENESIS, Head, Record
+from cluster.messages.types import Bytes32, Count, Millis
+from cluster.records.log import GENESIS, Head, Record
 
 __all__ = ["BATCH_BYTES", "Batch", "Position", "StoreHead", "record_size"]
 

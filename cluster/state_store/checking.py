@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from cluster.state_store.batches import Batch, Position
 from cluster.state_store.feed import Chain
 from cluster.state_store.findings import Code, Empty, Finding, Seen, StoreFault, judge

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 
-from cluster.records.chain import Head, Record
+from cluster.records.log import Head, Record
 from cluster.state_store.batches import record_size
 
 __all__ = ["Chain", "Feed"]

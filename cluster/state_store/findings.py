@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from cluster.state_store.mark import Mark
 
 __all__ = ["Code", "Empty", "Finding", "Seen", "StoreFault", "judge"]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from curve import tagged_hash
 
 __all__ = ["MARK_BYTES", "Mark", "decode_mark", "encode_mark"]

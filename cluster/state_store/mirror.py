@@ -14,8 +14,8 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 from cluster.errors import ClusterError, StateError
-from cluster.letters.states import StoreState
-from cluster.records.chain import Head, Record
+from cluster.messages.states import StoreState
+from cluster.records.log import Head, Record
 from cluster.state_store.batches import Position
 from cluster.state_store.feed import Chain, Feed
 from cluster.state_store.findings import Code, Empty, Finding, Seen, StoreFault, judge

@@ -8,8 +8,8 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from cluster.letters.codec import decode
-from cluster.records.chain import GENESIS, Head
+from cluster.messages.codec import decode
+from cluster.records.log import GENESIS, Head
 from cluster.state_store.batches import Batch, Position, StoreHead
 from cluster.state_store.findings import Code, Empty, Seen, StoreFault
 from cluster.state_store.protocol import MAX_PAGE, KeyValue, NoSuchKey, StateStore, StoreDamaged, list_all

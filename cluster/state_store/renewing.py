@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.state_store.batches import Position, record_size
 from cluster.state_store.checking import Inventory
 from cluster.state_store.feed import Chain

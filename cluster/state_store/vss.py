@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from cluster.state_store import vss_messages as messages
-from cluster.state_store.http_line import HttpLine
+from cluster.state_store.http_connection import HttpLine
 from cluster.state_store.protocol import (
     MAX_PAGE,
     MAX_VALUE_BYTES,

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from cluster.keys.sealed import NONCE_BYTES
-from cluster.letters.codec import encode
-from cluster.records.chain import Record
+from cluster.messages.codec import encode
+from cluster.records.log import Record
 from cluster.state_store.batches import Position, StoreHead
 from cluster.state_store.protocol import KeyValue
 from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role

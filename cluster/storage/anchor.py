@@ -16,7 +16,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError, StorageFault
-from cluster.records.chain import GENESIS, Anchored, Head
+from cluster.records.log import GENESIS, Anchored, Head
 from cluster.storage.files import read_file, write_public
 
 __all__ = ["Anchor", "check_anchor_place"]

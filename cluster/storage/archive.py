@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterator
 
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.records.past import Placed, marks_of
 from cluster.records.snapshots import EVERY
 from cluster.storage.index import Index

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from cluster.errors import StorageFault
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from cluster.storage.copying import remove_with_logs
 from cluster.storage.files import create_private
 

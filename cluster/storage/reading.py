@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.records.chain import Head, Record
+from cluster.records.log import Head, Record
 from cluster.storage.files import read_private
 from cluster.storage.store import (
     APPLICATION_ID,

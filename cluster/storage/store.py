@@ -15,7 +15,7 @@ from pathlib import Path
 from types import TracebackType
 
 from cluster.errors import StateError, StorageFault
-from cluster.records.chain import Head, Record, record_hash
+from cluster.records.log import Head, Record, record_hash
 from cluster.storage.copying import keep_copy, remove_with_logs
 from cluster.storage.files import check_private_file, move
 from cluster.storage.verifying import Row, Snapshot, Verified, hash_at, is_itself, row_at, stream, verified

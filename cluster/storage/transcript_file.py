@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.letters.transcripts import LENGTH_BYTES, MAX_FRAME_BYTES, TRANSCRIPT_HEAD, Frame, frame_bytes
+from cluster.messages.transcripts import LENGTH_BYTES, MAX_FRAME_BYTES, TRANSCRIPT_HEAD, Frame, frame_bytes
 from cluster.storage.files import check_private_file
 
 __all__ = ["MAX_TRANSCRIPT_BYTES", "TranscriptFile"]

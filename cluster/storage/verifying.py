@@ -10,8 +10,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from cluster.errors import StateError
-from cluster.records.chain import GENESIS, Head, Record, record_hash
 from cluster.records.journal import read
+from cluster.records.log import GENESIS, Head, Record, record_hash
 from cluster.records.snapshots import SnapshotKept, digest_of, unpacked
 
 Row = tuple[int, bytes, str, bytes, bytes, bytes]

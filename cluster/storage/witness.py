@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.records.chain import Head
+from cluster.records.log import Head
 from cluster.storage.files import check_private_file
 from curve import tagged_hash
 

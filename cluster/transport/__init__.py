@@ -5,7 +5,7 @@ the machines check. Sending never waits, and what does not fit is refused here b
 """
 
 from cluster.transport.bucket import Allowance, Bucket
-from cluster.transport.dialer import NodeEndpoint
+from cluster.transport.connector import NodeEndpoint
 from cluster.transport.frames import (
     MAX_LETTER_BYTES,
     SIGNATURE_BYTES,

@@ -8,7 +8,7 @@ from typing import Protocol
 import zmq
 from msgspec import Struct
 
-from cluster.transport.dialer import NodeEndpoint
+from cluster.transport.connector import NodeEndpoint
 from cluster.transport.listener import CoordinatorEndpoint
 
 __all__ = ["Arrived", "BothLinks", "CoordinatorLinks", "Links", "NodeLinks", "Pollable"]

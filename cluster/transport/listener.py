@@ -11,9 +11,9 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base
 
 from cluster.errors import ConfigError
+from cluster.transport.admission import Doorkeeper, hang_up
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
-from cluster.transport.dialer import RECEIVE_AT_ONCE
-from cluster.transport.doorkeeper import Doorkeeper, hang_up
+from cluster.transport.connector import RECEIVE_AT_ONCE
 from cluster.transport.frames import Frame, check_size, fits
 from cluster.transport.messages import send_message, take_message
 from cluster.transport.profile import ROUTER_OPTIONS, check_endpoint, check_libzmq, patiently, prepare

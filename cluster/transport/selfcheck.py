@@ -14,7 +14,7 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base
 
 from cluster.errors import ConfigError
-from cluster.transport.dialer import LinkState, NodeEndpoint
+from cluster.transport.connector import LinkState, NodeEndpoint
 from cluster.transport.frames import SIGNATURE_BYTES, Frame
 from cluster.transport.profile import loopback_of
 

@@ -18,8 +18,8 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from cluster.letters.codec import decode, encode
-from cluster.letters.kinds import Ack
+from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import Ack
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import Roster, RosterError, check_roster
 from cluster.wallets.backup_swaps import swap_lines

@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from cluster.letters.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
+from cluster.messages.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
 from cluster.roster.roster import ROSTER_VERSION, Name, Roster, RosterError, distinct, wallet_keys
 from taproot import MAX_EXPRESSION_CHARS, OLDER_IS_TIME, ExtendedKey, Network
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.letters.held import HeldWalletId
+from cluster.messages.held import HeldWalletId
 from cluster.wallets.charter import Charter
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.roster.roster import RosterError, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST

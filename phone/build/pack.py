@@ -37,7 +37,7 @@ NOT_HERE = {
     "cluster.process",
     "cluster.storage",
     "cluster.transport",
-    "cluster.door",
+    "cluster.gateway",
     "zmq",
     "click",
 }

@@ -16,8 +16,8 @@ from worlds.paper_peer import a_filter
 from worlds.reports import Reports
 from worlds.socks import proxy
 
+from chain.connector import Dialer
 from chain.core import Core, Login
-from chain.dial import Dialer
 from chain.source import NoEvidence, NotTaken
 from taproot import Network
 

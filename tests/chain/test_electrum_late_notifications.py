@@ -12,8 +12,8 @@ from worlds.paper_peer import with_block
 from chain.agreeing import Agreeing
 from chain.electrum import Electrum
 from chain.nodes import Nodes
-from cluster.holdings.book import Book
-from cluster.holdings.sync import follow
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 WALLET = PublicWallet.of_key(

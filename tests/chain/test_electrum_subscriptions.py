@@ -17,8 +17,8 @@ from worlds.electrumx import ElectrumX, server
 
 from chain.electrum import Electrum
 from chain.wire import TextLine
-from cluster.holdings.book import Book
-from cluster.holdings.sync import follow
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = [

@@ -8,8 +8,8 @@ from coincurve import PublicKey
 from worlds.btcd import Btcd, program
 from worlds.socks import proxy
 
+from chain.connection import PORTS, Line
 from chain.headers import Headers
-from chain.line import PORTS, Line
 from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]

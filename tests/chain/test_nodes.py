@@ -14,14 +14,14 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer, a_chain
 from worlds.reports import Reports
 
-from chain.line import Line
+from chain.connection import Line
 from chain.nodes import Nodes
 from chain.source import ChainFault
 from cluster.errors import StateError
-from cluster.holdings.book import Book
-from cluster.holdings.places import NodePlace
-from cluster.holdings.reach import reach
-from cluster.holdings.sync import follow
+from cluster.walletdb.backend_config import NodePlace
+from cluster.walletdb.backends import reach
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 WALLET = PublicWallet.of_key(

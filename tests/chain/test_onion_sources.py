@@ -11,11 +11,11 @@ from worlds.ports import free_port
 from worlds.socks import proxy
 
 from chain.announced import Announcements
-from chain.dial import TOR, Dialer
+from chain.connector import TOR, Dialer
 from chain.seeds import SEEDS
 from chain.source import ChainFault
-from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace
-from cluster.holdings.reach import reach
+from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backends import reach
 from taproot import Network
 
 NAME = "a" * 56 + ".onion"
@@ -50,7 +50,7 @@ def backends(host, folder: Path):
 @pytest.mark.parametrize("host", [NAME, NAME.upper(), f"{NAME}."], ids=["plain", "capitals", "dot"])
 @pytest.mark.parametrize("kind", ["node", "electrum", "core"])
 def test_without_tor_an_onion_name_fails_and_goes_to_no_resolver(kind, host, tmp_path, monkeypatch):
-    monkeypatch.setattr("chain.dial.TOR", f"127.0.0.1:{free_port()}")
+    monkeypatch.setattr("chain.connector.TOR", f"127.0.0.1:{free_port()}")
     with pytest.raises(ChainFault, match="start Tor"):
         reach(tmp_path / "headers", "regtest", [backends(host, tmp_path)[kind]])
 

@@ -7,7 +7,7 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer
 from worlds.ports import free_port
 
-from chain.dial import DIRECT
+from chain.connector import DIRECT
 from chain.discovery import PublicPeers
 from chain.nodes import Nodes
 from chain.source import ChainFault, Disagreement

@@ -5,7 +5,7 @@ from itertools import islice
 
 import pytest
 
-from chain.dial import Dialer
+from chain.connector import Dialer
 from chain.discovery import same_netgroup
 from chain.seeds import SEEDS, found
 from taproot import Network

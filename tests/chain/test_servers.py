@@ -16,10 +16,10 @@ from worlds.electrumx import ElectrumX, server
 
 from chain.agreeing import Agreeing
 from chain.source import ChainFault, Disagreement, NotTaken, Source
-from cluster.holdings.book import Book
-from cluster.holdings.places import CorePlace, ElectrumPlace, NodePlace
-from cluster.holdings.reach import reach
-from cluster.holdings.sync import follow
+from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backends import reach
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = [

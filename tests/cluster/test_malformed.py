@@ -30,9 +30,9 @@ from worlds.world import World
 from assent.cli.psbt_files import _decoded
 from cluster.errors import StateError, WrongPassphrase
 from cluster.keys import sealed
-from cluster.letters.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter
-from cluster.records.chain import Head, Record
+from cluster.messages.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter
 from cluster.records.journal import read
+from cluster.records.log import Head, Record
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import read_public_part
 from cluster.roster.roster import RosterError

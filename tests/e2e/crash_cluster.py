@@ -20,9 +20,8 @@ from e2e.owners import Owners
 from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.letters.codec import open_letter
-from cluster.letters.kinds import Kind, Nonces, PartialSignatures
-from cluster.records.chain import Body
+from cluster.messages.codec import open_letter
+from cluster.messages.kinds import Kind, Nonces, PartialSignatures
 from cluster.records.journal import (
     ComplaintKept,
     CopyConfirmed,
@@ -32,6 +31,7 @@ from cluster.records.journal import (
     WalletComplete,
     read,
 )
+from cluster.records.log import Body
 from cluster.roster.public_part import read_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

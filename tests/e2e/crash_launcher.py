@@ -87,7 +87,7 @@ class Crasher:
     def install(self) -> None:
         """Put this between the program and the world."""
         from cluster.judge.policy_judge import PolicyJudge
-        from cluster.records.chain import Head, Record
+        from cluster.records.log import Head, Record
         from cluster.requests import subject as subjects
         from cluster.storage.store import Store
         from cluster.transport import CoordinatorLinks, NodeLinks
@@ -127,7 +127,7 @@ class Crasher:
 
     def sending(self, send: Callable[..., bool]) -> Callable[..., bool]:
         """`send`, watched."""
-        from cluster.letters.kinds import Kind
+        from cluster.messages.kinds import Kind
 
         def sent(links: object, addressee: bytes, letter: bytes, signature: bytes) -> bool:
             kind = Kind(msgspec.msgpack.decode(letter)[0][1]).name

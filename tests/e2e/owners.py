@@ -5,8 +5,8 @@ from __future__ import annotations
 from e2e.warm import WarmCluster
 
 from assent.demo.local_cluster import NETWORK
+from cluster.admin.node_handler import proof_of
 from cluster.errors import ClusterError
-from cluster.owner.node_desk import proof_of
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import read_backup

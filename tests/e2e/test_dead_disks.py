@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import PROFILE
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.warm import WarmCluster
 from worlds.vss_double import VssDouble, vss_double
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 from curve import tagged_hash

@@ -30,7 +30,7 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
-from cluster.process.device_line import ClientLine, now
+from cluster.process.device_connection import ClientLine, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.test_worst_day import NODES, POLICY
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER

@@ -5,7 +5,7 @@ import shutil
 import time
 
 import pytest
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.test_dead_disks import Stored
 from money.test_invoices import SWAPS
 from worlds.swaps import invoice, locking, swap_for

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Kind
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind
 from cluster.records.journal import RequestKept, read
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

@@ -22,9 +22,9 @@ from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.letters.codec import Letter, open_letter
-from cluster.letters.kinds import Kind
-from cluster.letters.transcripts import read_transcript
+from cluster.messages.codec import Letter, open_letter
+from cluster.messages.kinds import Kind
+from cluster.messages.transcripts import read_transcript
 
 pytestmark = pytest.mark.slow
 

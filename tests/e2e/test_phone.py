@@ -11,7 +11,7 @@ from worlds.phone_owner import PhoneOwner
 
 from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
-from cluster.joining.seat import NameTaken
+from cluster.joining.participant import NameTaken
 from cluster.machine.step import Now
 from cluster.phone.phone import OPEN_MS
 from cluster.wallets.backup import read_backup

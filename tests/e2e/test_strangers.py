@@ -15,14 +15,14 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.keys.seed import Keys, Seed
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
 from cluster.process.driver import system_clock
 from cluster.process.party import opened, unseal_seed
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.transport import NodeEndpoint
-from cluster.transport.dialer import LinkState
+from cluster.transport.connector import LinkState
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts

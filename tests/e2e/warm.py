@@ -35,11 +35,11 @@ FORKS = multiprocessing.get_context("forkserver")
 _LATE = (
     "btclib_wallet.psbt",
     "cluster.process.serving_node",
-    "cluster.owner.coordinator_desk",
+    "cluster.admin.coordinator_handler",
     "cluster.node.node",
     "cluster.process.serving_coordinator",
     "cluster.process.ownership",
-    "cluster.owner.node_desk",
+    "cluster.admin.node_handler",
     "btclib_wallet.descriptors",
 )
 FORKS.set_forkserver_preload(

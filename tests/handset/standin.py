@@ -19,9 +19,9 @@ from urllib.parse import urlsplit
 from msgspec.json import encode as encode_json
 from worlds.policed import PolicedWorld
 
+from cluster.admin.node_handler import NodeDesk, proof_of
 from cluster.errors import ClusterError
-from cluster.letters.codec import encode
-from cluster.owner.node_desk import NodeDesk, proof_of
+from cluster.messages.codec import encode
 
 HERE = Path(__file__).parent
 PAGE = HERE.parents[1] / "phone" / "page"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.warm import WarmCluster
 from worlds.btcd import FAUCET, Btcd
 from worlds.btcd import program as btcd_program

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from e2e.owners import Owners
-from e2e.sheets import sheet
+from e2e.seed_phrases import sheet
 from e2e.warm import Warm
 from losses.kinds import MINE, NODES, Kind
 from stored.port_lock import alone_at

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from losses.clusters import BOARDS
-from losses.desk import RESCUE, Desk
 from losses.kinds import MINE, NODES, Kind
+from losses.operator import RESCUE, Desk
 from losses.page import advice, policy, steps
 
 from assent.demo.local_cluster import COORDINATOR

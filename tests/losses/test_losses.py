@@ -17,9 +17,9 @@ from tempfile import mkdtemp
 
 import pytest
 from losses.clusters import at_rest, enroll, make
-from losses.desk import Desk
 from losses.kinds import KINDS, Kind
 from losses.losses import LOSSES, Loss
+from losses.operator import Desk
 
 pytestmark = pytest.mark.slow
 

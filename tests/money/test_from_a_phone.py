@@ -23,9 +23,9 @@ from cluster.errors import (
     UsageError,
     Waiting,
 )
-from cluster.letters.kinds import NO_ID, Request
+from cluster.messages.kinds import NO_ID, Request
 from cluster.phone.typed import Typed
-from cluster.requests.errands import (
+from cluster.requests.phone_requests import (
     Draw,
     Drawn,
     Errand,

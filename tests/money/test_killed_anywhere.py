@@ -12,7 +12,7 @@ from worlds.homely import PASS, Home
 from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
-from cluster.holdings.book import Book
+from cluster.walletdb.database import Book
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow

@@ -113,7 +113,7 @@ def test_the_first_is_mined_and_not_its_bump(pocket: Pocket) -> None:
 def test_a_bump_under_a_clock_that_went_back(pocket: Pocket, monkeypatch: pytest.MonkeyPatch) -> None:
     pocket(*PAY)
     clock = time.time
-    monkeypatch.setattr("cluster.holdings.book.time.time", lambda: clock() - 3600)
+    monkeypatch.setattr("cluster.walletdb.database.time.time", lambda: clock() - 3600)
     told = pocket("bump", "--fee", "9sat/vB")
     assert told["state"] == "waiting"
     assert pocket(*PAY)["txid"] == told["txid"]
@@ -218,7 +218,7 @@ def test_coins_are_promised_for_a_day(pocket: Pocket, monkeypatch: pytest.Monkey
     pocket.fault = None
     assert "missing" in str(pocket(*PAY, fails=9))
     clock = time.time
-    monkeypatch.setattr("cluster.holdings.payments.time.time", lambda: clock() + 25 * 3600)
+    monkeypatch.setattr("cluster.walletdb.payments.time.time", lambda: clock() + 25 * 3600)
     pocket(*PAY)
     assert paid(pocket) == [30_000]
 

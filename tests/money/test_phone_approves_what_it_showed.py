@@ -17,15 +17,15 @@ from worlds.paper_money import POLICY, a_home
 from worlds.swaps import invoice, locking, swap_for, without_proof
 
 from cluster.errors import ClusterError, StateError
-from cluster.letters.codec import encode
-from cluster.letters.kinds import Decision
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import Answer
 from cluster.peers.heads import OBJECTION_MS
 from cluster.phone.node import ANCHOR, AnchorKept
 from cluster.phone.paying import Paying
 from cluster.phone.world import Journal
-from cluster.records.chain import Head
-from cluster.requests.errands import Draw, Drawn, Taken, read_errand, write_result
+from cluster.records.log import Head
+from cluster.requests.phone_requests import Draw, Drawn, Taken, read_errand, write_result
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 

@@ -8,8 +8,8 @@ from worlds.paper_money import a_home
 from worlds.phone_owner import SocketWorld
 from worlds.spends import payment
 
-from cluster.letters.codec import encode
-from cluster.node.owner_words import AddressesUsed, Answer
+from cluster.messages.codec import encode
+from cluster.node.owner_commands import AddressesUsed, Answer
 from cluster.node.vault import Vault
 from cluster.phone.node import PhoneNode
 from cluster.phone.paying import Paying
@@ -18,7 +18,7 @@ from cluster.phone.vault import locked
 from cluster.phone.world import Journal
 from cluster.process.party import unseal_seed
 from cluster.records.journal import WalletKept, note, read
-from cluster.requests.errands import Draw, Drawn, Taken, read_errand, write_result
+from cluster.requests.phone_requests import Draw, Drawn, Taken, read_errand, write_result
 from taproot import Network, address_to_script
 
 

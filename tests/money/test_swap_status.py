@@ -15,7 +15,7 @@ from worlds.socks import proxy
 
 from chain.source import Seen
 from cluster.errors import NoQuorum
-from cluster.requests.errands import Look
+from cluster.requests.phone_requests import Look
 
 # ruff: noqa: F811 -- fixtures
 

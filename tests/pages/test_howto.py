@@ -20,7 +20,7 @@ from cluster.errors import UsageError
 from cluster.roster.roster import RosterError
 from cluster.settings.files import parse_settings, profile_of_text
 from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.charter_words import charter_lines
+from cluster.wallets.charter_summary import charter_lines
 from policy.profile.tree import Mapping
 from policy.trying.golden import run_cases
 from policy.verdict import Outcome

@@ -23,7 +23,7 @@ from handset.standin import MEMBER, Home, Server, Worker
 from worlds.spends import STRANGER, payment
 
 from cluster.devices.client_views import SigningView
-from cluster.node.owner_words import Answer
+from cluster.node.owner_commands import Answer
 from cluster.requests.subject import request_number
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

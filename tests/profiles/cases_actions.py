@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from profiles.cases_base import Case
-from profiles.house import HOUR_MS, NO, NOW_MS, PROFILE, ROLES, YES, facts, person, wallet
+from profiles.harness import HOUR_MS, NO, NOW_MS, PROFILE, ROLES, YES, facts, person, wallet
 from worlds.values import replace
 
 from policy.judging.facts import OwnerSaid

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from profiles.house import (
+from profiles.harness import (
     HOUR_MS,
     NOW_MS,
     OURS,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from profiles.cases_base import BY_LEAF, LEAF, TWO_COINS, Case, data, paying
-from profiles.house import (
+from profiles.harness import (
     FRIEND,
     HOUR_MS,
     NOW_MS,

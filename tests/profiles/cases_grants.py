@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from profiles.cases_actions import then
 from profiles.cases_base import Case, head
-from profiles.house import FRIEND, HOUR_MS, NOW_MS, ROLES, STRANGER, book, booked, coin, facts, wallet
+from profiles.harness import FRIEND, HOUR_MS, NOW_MS, ROLES, STRANGER, book, booked, coin, facts, wallet
 from worlds.values import replace
 
 from policy.budget.book import Book

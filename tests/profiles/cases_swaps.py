@@ -1,7 +1,7 @@
 """Of each tag of invoices and swaps: what passes it, and what it refuses."""
 
 from profiles.cases_base import Case
-from profiles.house import NOW_MS, PROFILE, STRANGER, change, coin, facts, output, spend
+from profiles.harness import NOW_MS, PROFILE, STRANGER, change, coin, facts, output, spend
 from worlds.values import replace
 
 from policy.judging.swapping import PROOFS

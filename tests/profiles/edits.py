@@ -10,7 +10,7 @@ from datetime import UTC, timedelta, timezone
 from random import Random
 from typing import TypeVar
 
-from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, output, spend
+from profiles.harness import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, output, spend
 from worlds.values import replace
 
 from policy.budget.book import Book

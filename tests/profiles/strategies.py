@@ -7,7 +7,7 @@ from collections.abc import Callable
 from hypothesis import strategies as st
 from profiles.cases_conditions import ASKED, SIGNED, TOLD, tier
 from profiles.cases_grants import GRANT, INTENT
-from profiles.house import (
+from profiles.harness import (
     FRIEND,
     HOUR_MS,
     NO,

@@ -16,9 +16,8 @@ from simulator.weather import Network
 from worlds.wire import honest
 
 from cluster.audit import Finding
-from cluster.letters.codec import encode
-from cluster.node.owner_words import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
-from cluster.records.chain import Head, Record
+from cluster.messages.codec import encode
+from cluster.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
 from cluster.records.clocks import RecoveredKept
 from cluster.records.drills import DrillSigned
 from cluster.records.heads import LineageKept, PeerDoubted, QuarantineKept
@@ -32,6 +31,7 @@ from cluster.records.journal import (
     note,
     read,
 )
+from cluster.records.log import Head, Record
 from cluster.wallets.wallet import Wallet, known_keys
 
 HEARD_MS = 11_000

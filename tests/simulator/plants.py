@@ -13,13 +13,13 @@ from worlds.values import replace
 from worlds.world import TestIdentity
 
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.kinds import Decision
 from cluster.machine.turn import Turn
+from cluster.messages.kinds import Decision
 from cluster.node.orders import Orders
 from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
-from cluster.records.chain import NO_WALLET
 from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, SignedKept
+from cluster.records.log import NO_WALLET
 from cluster.storage.store import Store
 
 NODE = "node1"

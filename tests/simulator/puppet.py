@@ -9,8 +9,8 @@ from simulator.simulated import Simulated
 from simulator.weather import Network, kinds_of
 from worlds.wire import Envelope
 
-from cluster.letters.codec import BadLetter, Mouth, header_of, open_letter
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, Mouth, header_of, open_letter
+from cluster.messages.kinds import (
     Body,
     Final,
     Kind,

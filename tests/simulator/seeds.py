@@ -30,8 +30,8 @@ from worlds.world import Crash
 
 from assent.cli.audit import report_of
 from cluster.devices.client import Client
-from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
-from cluster.records.chain import NO_WALLET
+from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
+from cluster.records.log import NO_WALLET
 from cluster.requests.drills import copy_digest
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -18,12 +18,12 @@ from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
 from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import encode
 from cluster.machine.step import Now, Outgoing, Step
+from cluster.messages.codec import encode
 from cluster.node.node import Node
-from cluster.node.owner_words import PolicyProposed
-from cluster.records.chain import NO_WALLET, Head, Record
+from cluster.node.owner_commands import PolicyProposed
 from cluster.records.journal import RosterKept, note
+from cluster.records.log import NO_WALLET, Head, Record
 from cluster.records.past import Chain
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor

@@ -19,7 +19,7 @@ from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
 from simulator.seeds import run_seed
 
-from cluster.letters.statements import Statement
+from cluster.messages.statements import Statement
 from cluster.node.rebuilding import HoldingDesk
 from cluster.peers.heads import HeadDesk
 from cluster.peers.heartbeats import BeatDesk

@@ -11,8 +11,8 @@ from worlds.evil import resigned
 from worlds.wire import Envelope, Hook, honest, rough
 from worlds.world import World
 
-from cluster.letters.codec import open_letter
-from cluster.letters.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
+from cluster.messages.codec import open_letter
+from cluster.messages.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
 
 KEPT_LETTERS = 500
 """So many letters an eavesdropper keeps."""

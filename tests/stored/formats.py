@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct, inspect
 
-from cluster.letters import kinds
+from cluster.messages import kinds
 from cluster.records import journal
 
 PACKAGES = ("assent", "chain", "cluster", "policy", "taproot")

@@ -12,10 +12,10 @@ from worlds.lnd import until
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
-from cluster.letters.codec import decode
+from cluster.messages.codec import decode
 from cluster.offline.pool import Pools
 from cluster.process import party as parties
-from cluster.process.visiting import premises
+from cluster.process.offline_node import premises
 from cluster.records.offline import PoolKept
 from cluster.storage.reading import read_chain
 

@@ -13,9 +13,9 @@ from worlds.attacks import BLOCKED, FRIEND, PAYROLL, RESCUE, STRANGER, SUPPLIER,
 from worlds.siege import BTC, DAY_MS, HOUR_MS, Siege, jumped
 
 from cluster.judge.grants import GrantBody, sign_grant
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Kind, Nonces, OrderEntry, Request, SignedLetter, Verdict
-from cluster.node.owner_words import ClockConfirmed, Freeze, GrantGiven
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedLetter, Verdict
+from cluster.node.owner_commands import ClockConfirmed, Freeze, GrantGiven
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import note
 from cluster.requests.subject import Subject

@@ -11,7 +11,7 @@ import pytest
 from worlds.world import TestIdentity
 
 from assent.cli.commands import run
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.roster.public_part import PublicPart, write_public_part
 from cluster.storage.reading import read_chain
 from cluster.storage.store import Store

@@ -5,15 +5,15 @@ from __future__ import annotations
 from worlds.policed import PolicedWorld
 from worlds.world import TestIdentity
 
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedLetter
-from cluster.letters.kinds import Body as LetterBody
 from cluster.machine.step import Now
-from cluster.node.heard_changes import Heard
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedLetter
+from cluster.messages.kinds import Body as LetterBody
 from cluster.node.own_changes import Pending
-from cluster.node.owner_words import Answer, ClockConfirmed
-from cluster.records.chain import NO_WALLET, Body
+from cluster.node.owner_commands import Answer, ClockConfirmed
+from cluster.node.peer_changes import Heard
 from cluster.records.journal import ComplaintKept, read
+from cluster.records.log import NO_WALLET, Body
 
 HOUR_MS = 3_600_000
 

@@ -13,9 +13,9 @@ from worlds.wire import Envelope
 from worlds.world import Crash, ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision, Kind, NonceRequest, Order, OrderEntry, Propose, SignedLetter
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, NothingToAnswer
+from cluster.messages.kinds import Decision, Kind, NonceRequest, Order, OrderEntry, Propose, SignedLetter
+from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 

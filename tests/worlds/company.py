@@ -7,7 +7,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision
+from cluster.messages.kinds import Decision
 from cluster.wallets.wallet import Wallet
 
 DAY_MS = 86_400_000

@@ -8,7 +8,7 @@ from worlds.world import World
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Cosigned
+from cluster.messages.kinds import Cosigned
 from cluster.wallets.charter import LeafPlan
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

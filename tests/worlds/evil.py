@@ -9,8 +9,9 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import START_MS, World
 
-from cluster.letters.codec import Letter, Mouth, encode, open_letter, seal_letter
-from cluster.letters.kinds import (
+from cluster.machine.step import Outgoing
+from cluster.messages.codec import Letter, Mouth, encode, open_letter, seal_letter
+from cluster.messages.kinds import (
     NO_ID,
     Body,
     KeygenPropose,
@@ -21,8 +22,7 @@ from cluster.letters.kinds import (
     Propose,
     SignedLetter,
 )
-from cluster.machine.step import Outgoing
-from cluster.node.owner_words import Answer
+from cluster.node.owner_commands import Answer
 from cluster.records.journal import SignedKept, read
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter

@@ -24,8 +24,8 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import SIGNATURE_DOMAIN
-from cluster.letters.kinds import Decision
+from cluster.messages.codec import SIGNATURE_DOMAIN
+from cluster.messages.kinds import Decision
 from cluster.requests.subject import Subject
 
 KEPT = 3_000

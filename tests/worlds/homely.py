@@ -14,17 +14,17 @@ import zmq
 from worlds.policed import PolicedWorld
 
 from assent.cli.commands import run
+from cluster.admin.node_handler import NodeDesk
+from cluster.admin.sessions import SESSION_ACTS, Sessions
 from cluster.keys.seed import Keys, Secrets
-from cluster.letters.codec import encode
 from cluster.machine.step import Now
+from cluster.messages.codec import encode
 from cluster.node.vault import Vault
-from cluster.owner.node_desk import NodeDesk
-from cluster.owner.sessions import SESSION_ACTS, Sessions
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
 from cluster.process.serving_node import _evidence_of_node
-from cluster.records.chain import Record
 from cluster.records.journal import RosterKept, WalletKept, note, read
+from cluster.records.log import Record
 from cluster.roster.public_part import entry_of
 from cluster.roster.roster import ClientEntry, NodeEntry, Roster
 from cluster.storage.datadir import DataDir

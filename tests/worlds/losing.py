@@ -7,7 +7,7 @@ from worlds.world import ScriptedJudge, World
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.jobs import JobTrace
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision
+from cluster.messages.kinds import Decision
 from cluster.records.journal import ComplaintKept, read
 from cluster.requests.subject import Signed
 

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable
 from random import Random
 
-from worlds.altered_letters import Liars
+from worlds.altered_messages import Liars
 from worlds.evil import signed_by
 from worlds.losing import lose
 from worlds.outside import Outsiderly
@@ -21,9 +21,9 @@ from worlds.wire import Envelope, honest
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Cosigned, Kind
-from cluster.node.owner_words import Freeze, NothingToAnswer, Thaw
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Cosigned, Kind
+from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
 from cluster.records.journal import RequestKept, read
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import Subject, understand

@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 
 from cluster.keys.seed import Seed
-from cluster.records.chain import Head, Record
+from cluster.records.log import Head, Record
 from cluster.state_store import ANY_VERSION, KeyValue, KeyVersion, StateStore, list_all
 from cluster.state_store.mark import Mark
 from cluster.state_store.reading import look

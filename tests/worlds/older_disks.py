@@ -9,11 +9,11 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import HeadAsk, HeadRelay, HeadSaid, Kind, SignedLetter
-from cluster.records.chain import Anchored, Head, Record
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import HeadAsk, HeadRelay, HeadSaid, Kind, SignedLetter
 from cluster.records.heads import QuarantineKept
 from cluster.records.journal import SignedKept, read
+from cluster.records.log import Anchored, Head, Record
 from cluster.wallets.wallet import Wallet
 
 MINUTE_MS = 60_000

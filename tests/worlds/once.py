@@ -10,7 +10,7 @@ import pytest
 from nacl.pwhash import argon2id
 from worlds.world import TestIdentity
 
-from cluster.letters import codec
+from cluster.messages import codec
 from cluster.process import ownership
 from cluster.settings.files import profile_of_texts
 from curve import bip32_tweak, schnorr_verify

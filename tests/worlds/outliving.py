@@ -14,7 +14,7 @@ from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.plans import Making
 from cluster.machine.step import Step
-from cluster.requests.shelf import FAILED_WINDOW_MS
+from cluster.requests.request_store import FAILED_WINDOW_MS
 
 _BOUND = {"second", "made", "complete"}
 """From the second message on, everything of a key generation is on disk."""

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.letters.kinds import SignerPart
+from cluster.messages.kinds import SignerPart
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import Outsider
 from cluster.wallets.outputs import aggregate_key, participant_keys

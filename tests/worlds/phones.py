@@ -8,7 +8,7 @@ from collections.abc import Callable
 from nacl.signing import SigningKey
 from websockets.sync.client import ClientConnection, connect
 
-from cluster.joining.door import answer_to
+from cluster.joining.gateway import answer_to
 
 COORDINATOR = b"c" * 32
 SIGNATURE = b"s" * 64

@@ -11,9 +11,9 @@ from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.machine.step import Step
-from cluster.node.owner_words import PolicyProposed
-from cluster.records.chain import NO_WALLET, Record
+from cluster.node.owner_commands import PolicyProposed
 from cluster.records.journal import PolicyKept, note
+from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_texts
 
 FRIENDS = f"""\

@@ -7,8 +7,8 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from cluster.judge.grants import GrantBody, sign_grant
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import (
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import (
     Decision,
     Kind,
     Order,
@@ -19,7 +19,7 @@ from cluster.letters.kinds import (
     SignedLetter,
     Verdict,
 )
-from cluster.node.owner_words import GrantEnded, GrantGiven
+from cluster.node.owner_commands import GrantEnded, GrantGiven
 from cluster.requests.intents import sign_intent
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet

@@ -11,13 +11,13 @@ from worlds.spends import RESCUE, STRANGER, sweep
 
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.person import Person
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import (
+from cluster.machine.step import Outgoing, Step
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import (
     Kind,
 )
-from cluster.machine.step import Outgoing, Step
 from cluster.node.node import Node
-from cluster.node.owner_words import Answer, Freeze, QuarantineEnded
+from cluster.node.owner_commands import Answer, Freeze, QuarantineEnded
 from cluster.wallets.wallet import Wallet
 
 POLICY = f"""\

@@ -19,8 +19,9 @@ from worlds.values import replace
 from worlds.watch import Watch
 from worlds.world import TestIdentity
 
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import (
+from cluster.machine.step import Now
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import (
     NO_ID,
     Decision,
     Gone,
@@ -33,10 +34,9 @@ from cluster.letters.kinds import (
     SignedLetter,
     Verdict,
 )
-from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, ClockConfirmed
-from cluster.records.chain import NO_WALLET
+from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.records.journal import ComplaintKept, read
+from cluster.records.log import NO_WALLET
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import sign_intent
 from cluster.requests.subject import Subject, describe, request_number

@@ -15,7 +15,7 @@ from worlds.vss_double import vss_double
 
 from cluster.state_store import DirectoryStore, StateStore
 from cluster.state_store.config import address_of
-from cluster.state_store.http_line import HttpLine
+from cluster.state_store.http_connection import HttpLine
 from cluster.state_store.vss import VssStore, signature_login
 from curve import SecretScalar
 

@@ -7,9 +7,8 @@ from collections.abc import Callable
 from msgspec.structs import replace
 from worlds.audits import Edit
 
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import Kind, SignedLetter
-from cluster.records.chain import Body, Record
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, SignedLetter
 from cluster.records.drills import DrillSigned
 from cluster.records.journal import (
     ClosedKept,
@@ -21,6 +20,7 @@ from cluster.records.journal import (
     note,
     read,
 )
+from cluster.records.log import Body, Record
 
 
 def changed(kind: type[Body], change: Callable[[Body], Body | None], *, only: int = 0) -> Edit:

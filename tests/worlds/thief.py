@@ -8,8 +8,8 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import Kind, Nonces, OrderEntry, PartialSignatures, Request, Verdict
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import Kind, Nonces, OrderEntry, PartialSignatures, Request, Verdict
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -11,7 +11,7 @@ from cluster.judge.policy_judge import PolicyJudge
 from cluster.node.node import Node
 from cluster.node.ticket import trace_of
 from cluster.node.vault import Vault
-from cluster.requests.shelf import FAILED_WINDOW_MS
+from cluster.requests.request_store import FAILED_WINDOW_MS
 from curve import tagged_hash
 from policy.budget.bookings import Booked
 

@@ -15,13 +15,13 @@ from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import Judge, Judgement, Words
 from cluster.judge.profiles import Profiles
-from cluster.letters.codec import IDEMPOTENT, Letter, open_letter
-from cluster.letters.kinds import Kind, Nonces, PartialSignatures
 from cluster.machine.step import Now, Step
-from cluster.records.chain import Body, Record
+from cluster.messages.codec import IDEMPOTENT, Letter, open_letter
+from cluster.messages.kinds import Kind, Nonces, PartialSignatures
 from cluster.records.clocks import RecoveredKept
 from cluster.records.held import SessionKept
 from cluster.records.journal import FinalKept, RequestKept, SignedKept, read
+from cluster.records.log import Body, Record
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.granting import GrantLeft

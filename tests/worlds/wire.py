@@ -8,7 +8,7 @@ from random import Random
 
 from msgspec import msgpack
 
-from cluster.letters.kinds import Kind
+from cluster.messages.kinds import Kind
 
 
 @dataclass

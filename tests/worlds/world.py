@@ -30,16 +30,16 @@ from cluster.judge.judgement import Judge, Judgement, Words
 from cluster.judge.profiles import Profiles
 from cluster.judge.swaps import SwapBook
 from cluster.keys.seed import Secrets
-from cluster.letters.codec import encode
-from cluster.letters.kinds import Decision, SignedLetter
 from cluster.machine.step import Notice, Now, Outgoing, Step
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision, SignedLetter
 from cluster.node.node import Node
-from cluster.node.owner_words import Answer, CopyShown, OwnerSays
+from cluster.node.owner_commands import Answer, CopyShown, OwnerSays
 from cluster.node.vault import Vault
-from cluster.records.chain import Anchored, Body, Record
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import SignedKept
 from cluster.records.listed import Listed
+from cluster.records.log import Anchored, Body, Record
 from cluster.records.past import Chain
 from cluster.requests.subject import Subject
 from cluster.roster.roster import (

@@ -15,9 +15,9 @@ from assent._client.lightning.status import (
 from assent._client.state import Purse
 from assent.cli.lightning import invoice as shown
 from cluster.errors import Refused, UsageError
-from cluster.holdings.provider import LEAST_BLOCKS, ask_provider
-from cluster.holdings.states import SwapState
-from cluster.holdings.swaps import Offered
+from cluster.walletdb.provider import LEAST_BLOCKS, ask_provider
+from cluster.walletdb.states import SwapState
+from cluster.walletdb.swaps import Offered
 from policy.profile.wording import sats
 from taproot import Invoice, script_to_address
 from taproot.invoices import NotProven

@@ -16,9 +16,9 @@ from assent._client.session import ClientCall
 from assent._client.state import Purse
 from assent.cli.money.dry_run import show
 from cluster.errors import PeerError, Refused, Waiting
-from cluster.holdings.payments import Begun, meant_by
-from cluster.holdings.states import SwapState
-from cluster.holdings.swaps import Offered
+from cluster.walletdb.payments import Begun, meant_by
+from cluster.walletdb.states import SwapState
+from cluster.walletdb.swaps import Offered
 from policy.profile.spend_words import describe
 from taproot import Invoice, Payment
 from taproot.choose import Draft

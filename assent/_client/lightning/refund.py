@@ -11,9 +11,9 @@ from assent.cli.sign import ask
 from chain.source import ChainFault
 from cluster.devices.asked import same_request
 from cluster.errors import ChainError, Refused, UsageError
-from cluster.holdings.payments import ASKED_FOR_S
-from cluster.holdings.swaps import Offered
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
+from cluster.walletdb.payments import ASKED_FOR_S
+from cluster.walletdb.swaps import Offered
 from policy.profile.spend_words import describe
 from taproot import CHANGE, OutPoint, SignedTransaction, WalletPath
 from taproot.build import build_refund

@@ -8,11 +8,11 @@ from dataclasses import replace
 from threading import Thread
 
 from assent._client.state import Purse
-from chain.dial import Dialer
-from cluster.holdings.provider import Report, ask_status, host_of
-from cluster.holdings.states import SwapState
-from cluster.holdings.swaps import Offered
+from chain.connector import Dialer
 from cluster.process.config import read_config
+from cluster.walletdb.provider import Report, ask_status, host_of
+from cluster.walletdb.states import SwapState
+from cluster.walletdb.swaps import Offered
 
 __all__ = ["dialer_of", "provider_says", "refresh_reports", "summary", "what_next"]
 

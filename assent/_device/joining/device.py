@@ -16,13 +16,13 @@ from assent._device.anchors import anchored, new_anchor
 from assent.cli.profile_files import first_policy
 from assent.cli.setup import make_datadir, make_part
 from cluster.errors import StateError
+from cluster.joining.participant import Me
 from cluster.joining.plan import Read
-from cluster.joining.seat import Me
 from cluster.judge.profiles import Texts
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
 from cluster.process.config import BESIDE, Config, read_config, write_config
-from cluster.process.door_config import DoorConfig
+from cluster.process.gateway_config import DoorConfig
 from cluster.process.party import Party, opened, public_file
 from cluster.records.journal import RosterKept, note
 from cluster.roster.public_part import PublicPart, read_public_part, write_public_part

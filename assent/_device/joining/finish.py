@@ -21,16 +21,16 @@ from assent.cli.call import Call
 from assent.cli.device_run import in_background
 from assent.cli.keygen import make_wallet
 from assent.cli.wallet_list import wallets_of
-from cluster.errors import ClusterError, Refused, StateError, Waiting
-from cluster.joining.plan import Read
-from cluster.joining.tries import MOST_TRIES, tries
-from cluster.letters.states import Stage
-from cluster.owner.answers import BackupFile, Copied
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     Matter,
     WalletProposed,
 )
-from cluster.owner.proofs import proof_of
+from cluster.admin.proofs import proof_of
+from cluster.admin.replies import BackupFile, Copied
+from cluster.errors import ClusterError, Refused, StateError, Waiting
+from cluster.joining.plan import Read
+from cluster.joining.retries import MOST_TRIES, tries
+from cluster.messages.states import Stage
 from cluster.process.party import opened
 from cluster.storage.files import write_private
 from cluster.wallets.charter import Charter

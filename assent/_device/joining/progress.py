@@ -7,11 +7,11 @@ from typing import TypeVar
 from msgspec import Struct
 
 from cluster.errors import StateError
+from cluster.joining.pairing_server import TableKept
 from cluster.joining.planning import Wish
 from cluster.joining.progress import PROGRESS_VERSION, Progress
-from cluster.joining.table import TableKept
-from cluster.letters.codec import decode, encode
-from cluster.letters.types import Bytes32
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 

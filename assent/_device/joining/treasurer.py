@@ -13,8 +13,8 @@ from assent._device.joining.device import Device
 from assent.cli.call import Call
 from cluster.errors import PeerError
 from cluster.joining.plan import Read
-from cluster.joining.tries import tries
-from cluster.process.device_line import PersonLine, now
+from cluster.joining.retries import tries
+from cluster.process.device_connection import PersonLine, now
 from cluster.process.party import opened
 from taproot import RECEIVE, WalletPath
 

@@ -13,11 +13,11 @@ from cluster.devices.wallet_book import WalletBook
 from cluster.errors import StateError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import BESIDE, Config
 from cluster.process.party import own_identity_beside, seal_seed
-from cluster.records.chain import Record
 from cluster.records.journal import RosterKept, note
+from cluster.records.log import Record
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import ClientEntry, CoordinatorEntry, Roster
 from cluster.storage.datadir import DataDir

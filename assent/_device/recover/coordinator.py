@@ -11,12 +11,12 @@ from assent.cli.output import words_table
 from assent.cli.seed_phrase import read_words
 from assent.cli.setup import free_place, kdf_cost, make_datadir, make_part, read_roster
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.chain import Record
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import RosterKept, note
+from cluster.records.log import Record
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, match_words
 from cluster.transport import check_endpoint

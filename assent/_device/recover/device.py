@@ -15,7 +15,7 @@ from assent.cli.setup import free_place, kdf_cost, make_datadir, make_part, read
 from cluster.devices.taking import taken
 from cluster.devices.wallet_book import WalletBook
 from cluster.errors import ConfigError, UsageError
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.process.party import public_file
 from cluster.records.journal import RosterKept, note

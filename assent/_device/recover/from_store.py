@@ -13,14 +13,14 @@ from assent.cli.setup import free_place, make_datadir, make_part
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Keys, Seed
-from cluster.letters.codec import decode
-from cluster.letters.kinds import NO_ID
+from cluster.messages.codec import decode
+from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config
 from cluster.process.party import public_file
 from cluster.process.state_mirror import open_store, sealer_of, where_of
-from cluster.records.chain import Head, Record
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import RosterKept, UsedKept, WalletKept, note, read
+from cluster.records.log import Head, Record
 from cluster.roster.public_part import PublicPart, own_entry
 from cluster.roster.roster import NodeEntry, Roster, RosterError
 from cluster.state_store import NoSuchKey, StateStore

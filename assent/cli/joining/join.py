@@ -25,15 +25,15 @@ from assent.cli.joining.commands import (
 from assent.cli.joining.pairing import Meeting, dialled, look
 from cluster.errors import ConfigError, UsageError
 from cluster.joining.invitation import Invitation
-from cluster.joining.letters import Heard
+from cluster.joining.messages import Heard
+from cluster.joining.participant import NameTaken, Seat
 from cluster.joining.plan import Read
 from cluster.joining.planning import TREASURER
-from cluster.joining.seat import NameTaken, Seat
 from cluster.process.config import read_config
 from cluster.settings.files import profile_of_text
 from cluster.storage.datadir import DataDir
 from cluster.transport import check_endpoint
-from cluster.transport.meeting import MeetingLine
+from cluster.transport.pairing import MeetingLine
 
 __all__ = ["join"]
 

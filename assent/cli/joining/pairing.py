@@ -17,15 +17,15 @@ from assent.cli.call import Call
 from assent.cli.joining.screen import owner_agrees
 from cluster.errors import ClusterError, PeerError
 from cluster.joining.invitation import Invitation
-from cluster.joining.letters import Heard
+from cluster.joining.messages import Heard
+from cluster.joining.participant import MeetingOver, Seat, read_heard
 from cluster.joining.plan import Read
 from cluster.joining.planning import Begun
 from cluster.joining.progress import OFTEN
-from cluster.joining.seat import MeetingOver, Seat, read_heard
-from cluster.letters.codec import decode
+from cluster.messages.codec import decode
 from cluster.settings.files import profile_of_text
 from cluster.transport import listening_at
-from cluster.transport.meeting import MeetingLine
+from cluster.transport.pairing import MeetingLine
 from cluster.transport.profile import loopback_of
 
 __all__ = ["Meeting", "dialled", "look", "own_end", "seated"]

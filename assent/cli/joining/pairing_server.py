@@ -21,18 +21,18 @@ from assent.cli.call import Call, common
 from assent.cli.device_run import is_ready
 from cluster.errors import StateError
 from cluster.joining.invitation import Invitation
+from cluster.joining.pairing_server import Table, Wanted
 from cluster.joining.plan import Plan
 from cluster.joining.planning import make_plan
-from cluster.joining.table import Table, Wanted
 from cluster.process.config import BESIDE, read_config
 from cluster.process.hardening import conceal_process
 from cluster.process.party import public_file
-from cluster.process.shutting_out import shut_out
+from cluster.process.sandbox import shut_out
 from cluster.roster.public_part import PublicPart, read_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file
 from cluster.transport import listening_at
-from cluster.transport.meeting import MeetingDoor
+from cluster.transport.pairing import MeetingDoor
 
 __all__ = ["table_process", "wait_for_devices"]
 
@@ -108,7 +108,7 @@ def _phones(
     if config is None:
         return nullcontext()
     from assent._device.gateway import door_place
-    from cluster.door.table import TableTalk
+    from cluster.gateway.pairing import TableTalk
 
     return door_place(config, place.network).open({"/table": TableTalk(invitation.secret, hear)})
 

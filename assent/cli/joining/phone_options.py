@@ -12,7 +12,14 @@ import click
 
 from assent._device.page_files import page_folder
 from cluster.errors import UsageError
-from cluster.process.door_config import TRYING, DoorConfig, check_page, check_where, host_of, loopback_address
+from cluster.process.gateway_config import (
+    TRYING,
+    DoorConfig,
+    check_page,
+    check_where,
+    host_of,
+    loopback_address,
+)
 
 __all__ = ["PhoneWish", "phone_options"]
 

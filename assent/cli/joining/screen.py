@@ -12,9 +12,9 @@ import click
 
 from assent.cli.call import Call
 from cluster.errors import one_line
+from cluster.joining.participant import Seat
 from cluster.joining.plan import ONE_OWNER, Read
-from cluster.joining.seat import Seat
-from cluster.joining.showing import are_words, policies_in_words, strange_policies
+from cluster.joining.summary import are_words, policies_in_words, strange_policies
 
 __all__ = ["MARK", "owner_agrees", "plan_lines", "strange_policies"]
 

@@ -29,12 +29,12 @@ from assent.cli.joining.pairing_server import table_process
 from assent.cli.joining.phone_options import PhoneWish, phone_options
 from cluster.errors import ConfigError, UsageError
 from cluster.joining.invitation import SECRET_BYTES, Invitation
-from cluster.joining.letters import MAX_DEVICES
+from cluster.joining.messages import MAX_DEVICES
+from cluster.joining.participant import Seat
 from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, Read
 from cluster.joining.planning import COMPANY, LEAST_TREASURERS, SET_UPS, Begun
-from cluster.joining.seat import Seat
 from cluster.process.config import BESIDE, read_config
-from cluster.process.door_config import host_of
+from cluster.process.gateway_config import host_of
 from cluster.roster.roster import NAME
 from cluster.settings.files import profile_of_text
 from cluster.state_store.config import is_loopback

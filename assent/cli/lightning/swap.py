@@ -23,9 +23,9 @@ from assent.cli.lightning.invoice import invoice_of
 from assent.cli.lightning.swap_take import take
 from chain.source import Seen
 from cluster.errors import ChainError, UsageError, Waiting
-from cluster.holdings.states import SwapState
-from cluster.holdings.swaps import Offered, locked_by
 from cluster.settings.brought import read_brought
+from cluster.walletdb.states import SwapState
+from cluster.walletdb.swaps import Offered, locked_by
 from policy.profile.wording import sats
 from taproot import OutPoint
 

@@ -14,9 +14,9 @@ from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from cluster.devices.swap_search import SwapSearch
 from cluster.errors import PeerError
-from cluster.holdings.book import Book
-from cluster.holdings.swaps import Swaps
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
+from cluster.walletdb.database import Book
+from cluster.walletdb.swaps import Swaps
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["take"]

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from chain.line import place_of
+from chain.connection import place_of
 from cluster.errors import UsageError
-from cluster.holdings.places import ChainPlace, CorePlace, ElectrumPlace, NodePlace, read_chain
 from cluster.settings.strict_yaml import SettingsError, parse_settings
+from cluster.walletdb.backend_config import ChainPlace, CorePlace, ElectrumPlace, NodePlace, read_chain
 from policy.profile.tree import Fields, ProfileError
 from taproot import Network
 

@@ -11,7 +11,7 @@ from assent._client.broadcast import send_signed
 from assent._client.state import Purse, known_wallet, purse
 from assent.cli.call import Call, common
 from cluster.errors import one_line
-from cluster.holdings.book import Moved
+from cluster.walletdb.database import Moved
 from policy.profile.wording import remaining, sats
 
 __all__ = ["as_of", "balance", "coins", "history"]

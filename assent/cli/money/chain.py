@@ -14,10 +14,10 @@ from assent.cli.money.backend_urls import Credentials, backends_of
 from assent.cli.money.sync_progress import SyncProgress
 from chain.source import ChainFault
 from cluster.errors import ChainError, ConfigError, UsageError
-from cluster.holdings.reach import reach
 from cluster.process.config import Config, read_config
 from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.backends import reach
 from policy.profile.wording import remaining
 from taproot import Network
 

@@ -10,8 +10,8 @@ from assent._client.state import Purse
 from assent._client.verdicts import decided
 from cluster.devices.trial import Trial
 from cluster.errors import AuthenticationError, PeerError
-from cluster.letters.kinds import Decision, TrialSaid
-from cluster.process.device_line import ClientLine, now
+from cluster.messages.kinds import Decision, TrialSaid
+from cluster.process.device_connection import ClientLine, now
 from policy.profile.spend_words import describe
 from policy.profile.wording import sats
 from taproot.choose import Draft

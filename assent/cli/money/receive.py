@@ -12,10 +12,10 @@ from assent._client.values import script_of
 from assent.cli.addresses import client_address
 from assent.cli.call import Call, common
 from cluster.errors import StateError, UsageError
-from cluster.holdings.book import Book
-from cluster.holdings.labels import Labels
 from cluster.settings.brought import read_brought
 from cluster.storage.files import write_private
+from cluster.walletdb.database import Book
+from cluster.walletdb.labels import Labels
 from cluster.wallets.backup import qr_text
 
 __all__ = ["label", "labels", "receive"]

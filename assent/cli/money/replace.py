@@ -17,9 +17,9 @@ from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from chain.source import Seen
 from cluster.errors import UsageError
-from cluster.holdings.book import Moved
-from cluster.holdings.intention import Intention, Purpose
-from cluster.holdings.payments import Begun
+from cluster.walletdb.database import Moved
+from cluster.walletdb.payment_key import Intention, Purpose
+from cluster.walletdb.payments import Begun
 from policy.profile.wording import shown
 from taproot import Coin, Payment
 from taproot.choose import Draft, Terms, send_all, spend_with

@@ -13,9 +13,9 @@ from assent._client.state import Purse, known_wallet, purse
 from assent._client.values import duration_s
 from assent.cli.call import Call, common
 from cluster.errors import ChainError, UsageError, one_line
-from cluster.holdings.coming import Coming
-from cluster.holdings.events import Events
 from cluster.process.config import read_config
+from cluster.walletdb.events import Events
+from cluster.walletdb.incoming import Coming
 from taproot import WalletPath
 
 __all__ = ["watch"]

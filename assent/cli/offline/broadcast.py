@@ -9,12 +9,12 @@ from assent._client.state import Known, purse
 from assent.cli.call import Call
 from chain.source import ChainFault, Seen
 from cluster.errors import Misbehaviour
-from cluster.holdings.book import Book
-from cluster.holdings.payments import Begun, Payments
-from cluster.letters.kinds import Header
+from cluster.messages.kinds import Header
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.database import Book
+from cluster.walletdb.payments import Begun, Payments
 
 
 def finish(call: Call, about: Header, transaction: bytes) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from assent.cli.call import Call
 from assent.cli.offline.relay import Post
-from cluster.letters.offline import Drilled
+from cluster.messages.offline import Drilled
 from cluster.requests.drills import proves_alone
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private

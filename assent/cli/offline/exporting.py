@@ -13,13 +13,13 @@ from assent.cli.offline import pairing_relay as table
 from assent.cli.offline.relay import post
 from assent.cli.offline.transfer import Giving, give, giving_options
 from cluster.errors import Misbehaviour, UsageError
-from cluster.letters.kinds import NO_ID
-from cluster.letters.offline import BundleAsk, BundleTold, Outcome
+from cluster.messages.kinds import NO_ID
+from cluster.messages.offline import BundleAsk, BundleTold, Outcome
 from cluster.offline.envelope import There, wrap
+from cluster.offline.round_trip import refusing
 from cluster.offline.told import names, trouble
-from cluster.offline.visit import refusing
 from cluster.requests.bundles import read_bundle
-from cluster.requests.request_words import request_words
+from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
 from cluster.roster.roster import Roster
 

@@ -13,11 +13,11 @@ from assent.cli.offline.exporting import give_bundle
 from assent.cli.offline.relay import Post, post
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import NoQuorum, Refused, UsageError, Waiting
-from cluster.letters.kinds import KeygenFault, Kind, SignedLetter
-from cluster.letters.offline import BundleAsk, Outcome
+from cluster.messages.kinds import KeygenFault, Kind, SignedLetter
+from cluster.messages.offline import BundleAsk, Outcome
 from cluster.offline.envelope import Back, SeatSays, unwrap
+from cluster.offline.round_trip import refusing
 from cluster.offline.told import names, trouble
-from cluster.offline.visit import refusing
 from cluster.requests.bundles import read_answer
 
 OTHERS_S = 15.0

@@ -11,14 +11,14 @@ from assent.cli.asking import ask
 from assent.cli.call import Call
 from assent.cli.joining.pairing import ANSWER_S, dialled, own_end
 from assent.cli.offline.transfer import Giving, give
+from cluster.admin.replies import CoordinatorStatus
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.joining.invitation import Invitation
-from cluster.joining.letters import Heard, Said, read_said
+from cluster.joining.messages import Heard, Said, read_said
+from cluster.joining.participant import read_heard
 from cluster.joining.plan import Plan, seats_of
-from cluster.joining.seat import read_heard
-from cluster.letters.codec import decode
+from cluster.messages.codec import decode
 from cluster.offline.envelope import TableSays, wrap
-from cluster.owner.answers import CoordinatorStatus
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private

@@ -25,11 +25,11 @@ from assent.cli.joining.commands import (
 )
 from assent.cli.joining.screen import owner_agrees
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.joining.letters import Heard
+from cluster.joining.messages import Heard
+from cluster.joining.participant import MeetingOver, NameTaken, Seat
 from cluster.joining.progress import OFTEN
-from cluster.joining.seat import MeetingOver, NameTaken, Seat
-from cluster.letters.codec import decode, encode
-from cluster.letters.types import Bytes32
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32
 from cluster.node.vault import Vault
 from cluster.offline.envelope import TableSays
 from cluster.settings.files import profile_of_text

@@ -14,15 +14,15 @@ from assent._client.values import amount_sats, said_yes
 from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
 from assent.cli.output import foreign, words_table
+from cluster.admin.node_facts import backup_file_of, replaced_here
 from cluster.errors import Refused, UsageError, one_line
 from cluster.machine.step import Question
-from cluster.node.owner_words import Answer
+from cluster.node.owner_commands import Answer
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
-from cluster.offline.visit import Premises
-from cluster.owner.node_facts import backup_file_of, replaced_here
+from cluster.offline.round_trip import Premises
 from cluster.process.party import Party
-from cluster.requests.request_words import request_words
+from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
 from cluster.roster.roster import match_words
 from cluster.storage.files import write_private

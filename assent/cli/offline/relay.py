@@ -14,13 +14,13 @@ from assent.cli.asking import ask
 from assent.cli.call import Call
 from assent.cli.wallet_list import wallets_of
 from assent.cli.wallets import shown_wallet
+from cluster.admin.bundles import ErrandStands
 from cluster.errors import ConfigError, PeerError
-from cluster.letters.codec import decode, encode
-from cluster.letters.offline import BundleAsk, BundleTold
-from cluster.letters.states import Stage
-from cluster.owner.bundles import ErrandStands
+from cluster.messages.codec import decode, encode
+from cluster.messages.offline import BundleAsk, BundleTold
+from cluster.messages.states import Stage
 from cluster.process.config import read_config
-from cluster.process.device_line import now
+from cluster.process.device_connection import now
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from assent.cli.output import Output
+from cluster.airgap import armour, qr
+from cluster.airgap.collector import Collector
+from cluster.airgap.limits import TooLarge, TooManyFrames
+from cluster.airgap.series import FORMS, Series, series
 from cluster.errors import UsageError
-from cluster.forms import armour, qr
-from cluster.forms.collector import Collector
-from cluster.forms.limits import TooLarge, TooManyFrames
-from cluster.forms.series import FORMS, Series, series
 
 __all__ = ["check_terminal", "animate", "pasted", "own_screen", "paint", "size"]
 

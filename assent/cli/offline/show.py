@@ -11,11 +11,11 @@ import click
 from assent._client.values import script_of
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline.prompts import AtTheDevice
+from cluster.admin.facts import called
 from cluster.errors import Refused, StateError, UsageError
 from cluster.offline.pool import Pools
-from cluster.owner.facts import called
+from cluster.process.offline_node import premises
 from cluster.process.party import opened
-from cluster.process.visiting import premises
 from cluster.wallets.backup import qr_text
 from taproot import RECEIVE, WalletPath
 

@@ -14,16 +14,16 @@ from assent.cli.offline.transfer import Giving, Taking, give, giving_options, ta
 from assent.cli.profile_files import profile_of, read_profile_files
 from cluster.errors import ConfigError, Refused, UsageError, one_line
 from cluster.joining.plan import Plan
-from cluster.joining.tries import tries
-from cluster.letters.codec import decode
-from cluster.letters.kinds import NO_ID, SignedLetter
-from cluster.letters.offline import MAX_POOL
-from cluster.node.owner_words import PolicyProposed
+from cluster.joining.retries import tries
+from cluster.messages.codec import decode
+from cluster.messages.kinds import NO_ID, SignedLetter
+from cluster.messages.offline import MAX_POOL
+from cluster.node.owner_commands import PolicyProposed
 from cluster.offline.attend import Wishes, attend
 from cluster.offline.envelope import Back, SeatSays, TableSays, There, unwrap, wrap
-from cluster.offline.visit import Brought, Visit
+from cluster.offline.round_trip import Brought, Visit
+from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
-from cluster.process.visiting import premises
 from cluster.wallets.charter import Charter
 from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath

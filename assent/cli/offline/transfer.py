@@ -14,13 +14,13 @@ import click
 from assent.cli.call import Call
 from assent.cli.offline import camera, screen
 from assent.cli.offline import removable_media as stick
+from cluster.airgap import armour
+from cluster.airgap.collector import Collector
+from cluster.airgap.limits import MAGIC, TooManyFrames
+from cluster.airgap.page import BEGINNING, page
+from cluster.airgap.qr import LARGEST
+from cluster.airgap.series import FORMS, series
 from cluster.errors import UsageError, one_line
-from cluster.forms import armour
-from cluster.forms.collector import Collector
-from cluster.forms.limits import MAGIC, TooManyFrames
-from cluster.forms.page import BEGINNING, page
-from cluster.forms.qr import LARGEST
-from cluster.forms.series import FORMS, series
 from cluster.settings.brought import STANDARD_INPUT, read_brought
 
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]

@@ -14,14 +14,14 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.policy.explain import policies_of, policy_for
 from assent.cli.policy.shown import difference
 from assent.cli.profile_files import as_request
-from cluster.errors import Refused, StateError, UsageError, Waiting, one_line
-from cluster.judge.profiles import Texts
-from cluster.owner.answers import ChangeTexts
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     AnswerTaken,
     ChangeShown,
     PolicySet,
 )
+from cluster.admin.replies import ChangeTexts
+from cluster.errors import Refused, StateError, UsageError, Waiting, one_line
+from cluster.judge.profiles import Texts
 from cluster.settings.files import READERS, profile_of_texts
 from cluster.settings.payees import has_payee, payee_lists, with_payee
 from cluster.storage.datadir import DataDir

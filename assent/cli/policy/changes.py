@@ -10,12 +10,12 @@ import click
 from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.policy.shown import change_shown, confirm
-from cluster.errors import UsageError
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     AnswerTaken,
     ChangeShown,
     Matter,
 )
+from cluster.errors import UsageError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 

@@ -13,15 +13,15 @@ import click
 from assent.cli.asking import ask, ask_node, hex_prefix, proven, runs, understood
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.profile_files import as_request, profile_of, read_profile_files
-from cluster.errors import ConfigError, StateError, UsageError, one_line
-from cluster.judge.profiles import Texts, texts_of
-from cluster.owner.answers import PolicyShown
-from cluster.owner.reports import (
+from cluster.admin.replies import PolicyShown
+from cluster.admin.reports import (
     DraftShown,
     Simulated,
     VerdictShown,
     WalletBudgets,
 )
+from cluster.errors import ConfigError, StateError, UsageError, one_line
+from cluster.judge.profiles import Texts, texts_of
 from cluster.process.party import opened, policies_in_force
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
@@ -102,7 +102,7 @@ def texts_in_force(place: DataDir, wallet: str) -> list[Texts]:
     found = policy_for(wallet, policies_of(place))
     if not any("file:" in one.text + (one.base or "") for one in found):
         return [Texts(one.text, one.base or "") for one in found]
-    from cluster.owner.policies import lists_in
+    from cluster.admin.policies import lists_in
 
     lists = lists_in(ask_node(place, {"do": "policy-payees"}))
     return [Texts(one.text, one.base or "", lists) for one in found]
@@ -121,7 +121,7 @@ def _in_force(place: DataDir, wallet: str) -> Texts:
 
 
 def _in_force_at_rest(place: DataDir) -> dict[object, Texts]:
-    from cluster.records.chain import NO_WALLET
+    from cluster.records.log import NO_WALLET
 
     with opened(place, "node") as party:
         kept = policies_in_force(party)
@@ -229,7 +229,7 @@ def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, h
 
 def _from_file(file: Path, draft: Profile) -> Simulated:
     from assent.cli.policy.history import read_history
-    from cluster.owner.policy_tools import report_facts
+    from cluster.admin.policy_tools import report_facts
     from policy.trying.simulate import simulate
 
     return report_facts(simulate(draft, read_history(file, draft)))
@@ -237,9 +237,9 @@ def _from_file(file: Path, draft: Profile) -> Simulated:
 
 def _at_rest(call: Call, place: DataDir, draft: Texts, wallet: str) -> Simulated:
     """The whole history of a node that does not run, from its own records."""
+    from cluster.admin.policy_tools import simulated
     from cluster.node.node import Node
     from cluster.node.vault import Vault
-    from cluster.owner.policy_tools import simulated
     from cluster.process.serving_node import policy_judge
 
     with opened(place, "node") as party, closing(Archive(party.store)) as archive:

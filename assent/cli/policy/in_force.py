@@ -22,16 +22,16 @@ from assent.cli.policy.lint import TOOLS
 from assent.cli.policy.new import policy_new
 from assent.cli.policy.shown import difference
 from assent.cli.profile_files import as_request, profile_of, profiles_of, read_profile_files, wall_ms
-from cluster.errors import StateError, Waiting
-from cluster.judge.profiles import Profiles, Texts, Weighing
-from cluster.letters.codec import decode
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     Difference,
     PolicySet,
 )
+from cluster.errors import StateError, Waiting
+from cluster.judge.profiles import Profiles, Texts, Weighing
+from cluster.messages.codec import decode
 from cluster.process.party import Party, opened, policies_in_force
-from cluster.records.chain import NO_WALLET
 from cluster.records.journal import WalletKept, read
+from cluster.records.log import NO_WALLET
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
 from policy.comparing.diff import compare
@@ -157,7 +157,7 @@ def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
     if runs(place):
         found = policies_of(place)
     else:
-        from cluster.owner.policies import kept_facts
+        from cluster.admin.policies import kept_facts
 
         with opened(place, "node") as party:
             found = [

@@ -14,15 +14,15 @@ from assent.cli.call import Call
 from assent.cli.people import LOOK_S, as_person, find_shown
 from assent.cli.policy.shown import change_shown, confirm
 from assent.cli.shown_ids import store_shown
-from cluster.devices.person_changes import ChangeView
-from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
-from cluster.letters.states import ChangeState
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     ChangeShown,
 )
-from cluster.owner.policies import change_facts
-from cluster.process.device_line import PersonLine, now
-from cluster.records.chain import NO_WALLET
+from cluster.admin.policies import change_facts
+from cluster.devices.person_changes import ChangeView
+from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from cluster.messages.states import ChangeState
+from cluster.process.device_connection import PersonLine, now
+from cluster.records.log import NO_WALLET
 from cluster.roster.roster import Roster
 
 __all__ = ["answer_change", "show_changes"]

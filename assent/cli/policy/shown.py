@@ -7,11 +7,11 @@ from collections.abc import Sequence
 import click
 
 from assent.cli.call import Call
-from cluster.errors import Refused, one_line
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     ChangeShown,
     Difference,
 )
+from cluster.errors import Refused, one_line
 
 __all__ = ["change_shown", "confirm", "difference"]
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.letters.codec import BadLetter, Letter, stored_letter
-from cluster.letters.kinds import SignedLetter
-from cluster.letters.offline import Pool
 from cluster.machine.turn import Turn
-from cluster.records.chain import Body
+from cluster.messages.codec import BadLetter, Letter, stored_letter
+from cluster.messages.kinds import SignedLetter
+from cluster.messages.offline import Pool
+from cluster.records.log import Body
 from cluster.records.offline import OfflineHeard, PoolDrawn, PoolKept
 
 MAX_A_DAY = 8

@@ -11,14 +11,14 @@ from msgspec.structs import replace
 from cluster.coordinator.keygen import KeygenDesk
 from cluster.coordinator.offline.known import Known
 from cluster.coordinator.offline.quorums import from_pools, possible
-from cluster.coordinator.offline.trip import Trip
+from cluster.coordinator.offline.round_trip import Trip
 from cluster.coordinator.people import PeopleDesk
 from cluster.coordinator.policies import PolicyCarrier
-from cluster.letters.codec import BadLetter, Letter
-from cluster.letters.kinds import NO_ID, Kind, SignedLetter
-from cluster.letters.offline import MAX_CARRIED, TRIP_MS, Bundle, BundleAsk, BundleTold, Outcome, Reserved
 from cluster.machine.step import Now
 from cluster.machine.turn import Topic, Turn
+from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.kinds import NO_ID, Kind, SignedLetter
+from cluster.messages.offline import MAX_CARRIED, TRIP_MS, Bundle, BundleAsk, BundleTold, Outcome, Reserved
 from cluster.requests.bundles import pool_digest
 from cluster.roster.roster import Roster
 

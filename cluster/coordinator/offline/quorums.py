@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, islice
 
 from cluster.coordinator.offline.known import Known
-from cluster.coordinator.offline.trip import Trip
-from cluster.letters.kinds import NO_ID
-from cluster.letters.offline import MAX_QUORUMS, Quorum
+from cluster.coordinator.offline.round_trip import Trip
 from cluster.machine.turn import Turn
+from cluster.messages.kinds import NO_ID
+from cluster.messages.offline import MAX_QUORUMS, Quorum
 from cluster.requests.approvals import conditions_of
 from cluster.requests.bundles import most_quorums, seat_of
 from cluster.roster.roster import Roster

@@ -14,7 +14,7 @@ from assent._client.derivations import placed
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.output import Output
-from cluster.node.owner_words import AddressesUsed
+from cluster.node.owner_commands import AddressesUsed
 from cluster.process.party import opened
 from cluster.records.journal import AddressKept
 from cluster.storage.datadir import DataDir

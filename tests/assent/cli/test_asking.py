@@ -9,8 +9,8 @@ import pytest
 
 from assent.cli.asking import ask
 from assent.cli.commands import run
+from cluster.admin.replies import Complaint, CoordinatorStatus
 from cluster.errors import PeerError
-from cluster.owner.answers import Complaint, CoordinatorStatus
 from cluster.process.control_socket import ControlServer, Reply
 from cluster.storage.datadir import DataDir
 

@@ -13,9 +13,9 @@ import zmq
 from worlds.changing import OWNER_ALONE, WITH_NODES, ChangingWorld, looser, tighter
 
 from assent.cli.commands import run
+from cluster.admin.node_handler import NodeDesk
 from cluster.keys.seed import Keys
-from cluster.letters.codec import encode
-from cluster.owner.node_desk import NodeDesk
+from cluster.messages.codec import encode
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
 from cluster.roster.roster import Roster

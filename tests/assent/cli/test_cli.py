@@ -14,7 +14,7 @@ from assent.cli.commands import run
 from assent.cli.output import foreign
 from cluster.errors import StateError, WrongPassphrase
 from cluster.process.party import opened, unseal_seed
-from cluster.records.chain import Anchored, Head
+from cluster.records.log import Anchored, Head
 from cluster.storage.anchor import Anchor
 from cluster.storage.datadir import DataDir
 

@@ -16,7 +16,7 @@ from worlds.homely import PASS, Home
 
 from assent._device.anchors import anchor_beside
 from assent.cli.commands import run
-from cluster.letters.codec import decode, encode
+from cluster.messages.codec import decode, encode
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.records.journal import RosterKept, read

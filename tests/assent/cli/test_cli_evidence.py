@@ -14,7 +14,7 @@ from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.letters.kinds import Final, Kind, OrderEntry, SignedLetter
+from cluster.messages.kinds import Final, Kind, OrderEntry, SignedLetter
 from cluster.roster.file import write_roster_file
 
 pytestmark = pytest.mark.slow

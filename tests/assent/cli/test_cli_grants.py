@@ -11,8 +11,8 @@ from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.letters.codec import encode, open_inner
-from cluster.letters.kinds import Kind, Request
+from cluster.messages.codec import encode, open_inner
+from cluster.messages.kinds import Kind, Request
 from cluster.process.party import opened
 from cluster.records.journal import CharterKept, RequestKept, RosterKept, WalletComplete, WalletKept, read
 from cluster.requests.intents import read_intent

@@ -12,8 +12,8 @@ from assent.cli.output import Output
 from assent.cli.sign import ask
 from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting
-from cluster.letters.kinds import Decision
-from cluster.node.owner_words import Answer
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import Answer
 
 
 def asked_again(*, is_signed):

@@ -20,7 +20,7 @@ from worlds.world import World
 from assent.cli.backup import read_backup_file
 from assent.cli.log import Log
 from cluster.keys.seed import Seed
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of, write_public_part

@@ -8,7 +8,7 @@ import pytest
 
 from assent.cli.commands import run
 from assent.cli.policy.shown import change_shown
-from cluster.owner.matters import (
+from cluster.admin.pending import (
     ChangeShown,
     Difference,
 )

@@ -10,12 +10,12 @@ from worlds.older_disks import lived, put_back, quarantine
 
 from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_heard, _node_line
+from cluster.admin.node_facts import heads_facts
+from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.replies import Heads
 from cluster.devices.client_views import NodeView
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.letters.kinds import Heartbeat
-from cluster.owner.answers import Heads
-from cluster.owner.node_desk import NodeDesk, proof_of
-from cluster.owner.node_facts import heads_facts
+from cluster.messages.kinds import Heartbeat
 from cluster.peers.heads import lineage_at
 
 

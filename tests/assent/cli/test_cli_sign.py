@@ -13,7 +13,7 @@ from worlds.world import World
 from cluster.devices import client_views
 from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Kind, PartlySigned, SignerPart
+from cluster.messages.kinds import Kind, PartlySigned, SignerPart
 from cluster.records.journal import CosigningKept, read
 
 FIRST = (SignerPart(0, (bytes(66),), (b"\x01" * 32,)),)

@@ -14,12 +14,12 @@ from worlds.state_stores import KINDS
 from worlds.vss_double import vss_double
 
 from assent.cli.commands import run
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.process.state_mirror import open_store
-from cluster.records.chain import Head, Record
 from cluster.records.journal import FrozenKept, WalletKept, note
+from cluster.records.log import Head, Record
 from cluster.state_store import StateStore, StoreUnavailable
 from cluster.storage.anchor import Anchor
 from cluster.storage.datadir import DataDir

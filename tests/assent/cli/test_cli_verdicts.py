@@ -10,7 +10,7 @@ from assent.cli.approvals import _not_yet
 from assent.cli.output import Output
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
-from cluster.letters.kinds import NO_ID, Decision, Verdict
+from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.peers.heads import UNPROVEN
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_NUMBER

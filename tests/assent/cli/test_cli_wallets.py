@@ -9,8 +9,8 @@ from worlds.world import World
 
 from assent.cli.psbt import _inspected, _lines, _quorum
 from assent.cli.wallet_list import _line
+from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
-from cluster.owner.wallet_facts import wallet_facts
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.wallet import Wallet
 from taproot import Network, PsbtFacts, strip

@@ -9,7 +9,7 @@ from assent._client.verdicts import Verdicts, tell_news
 from assent.cli.offline.pairing_relay import file_for
 from assent.cli.offline.prompts import AtTheDevice
 from cluster.devices.client_views import NodeView
-from cluster.letters.kinds import NO_ID, Decision, Verdict
+from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.requests.subject import request_number
 
 

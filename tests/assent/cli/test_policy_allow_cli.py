@@ -11,7 +11,7 @@ from worlds.homely import AT_NODE, PASS, Home
 from assent._device.joining.ready import ready_profiles
 from assent.cli.commands import run
 from cluster.judge.profiles import Texts
-from cluster.node.owner_words import PolicyProposed
+from cluster.node.owner_commands import PolicyProposed
 from cluster.settings.payees import with_payee
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"

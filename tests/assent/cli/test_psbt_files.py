@@ -15,7 +15,7 @@ from worlds.spends import STRANGER
 
 from assent.cli.commands import run
 from assent.cli.psbt_files import PsbtFile
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.process.party import opened
 from cluster.records.journal import (
     CharterKept,

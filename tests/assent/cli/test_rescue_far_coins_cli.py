@@ -9,8 +9,8 @@ from worlds.homely import PASS, Home
 from worlds.spends import RESCUE, STRANGER
 
 from assent.cli.commands import run
-from cluster.letters.codec import encode
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import encode
+from cluster.node.owner_commands import Answer
 from cluster.process.party import opened
 from cluster.records.journal import (
     CharterKept,

@@ -9,7 +9,7 @@ import pytest
 
 from assent.cli.commands import run
 from assent.cli.setup import read_roster
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.node.vault import Vault
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir

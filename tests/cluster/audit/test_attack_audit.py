@@ -20,20 +20,20 @@ from worlds.wrong_clocks import WrongClocks
 
 from assent.cli.audit import _chain, _transcript
 from assent.cli.commands import run
-from cluster.audit.chains import Chain, ChainFile, Entry
-from cluster.audit.letters import Letters
+from cluster.audit.messages import Letters
+from cluster.audit.record_logs import Chain, ChainFile, Entry
 from cluster.audit.report import Result
 from cluster.audit.run import Run, SpokenFile
 from cluster.audit.spending import every_budget
 from cluster.devices.client_views import SigningView
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import BadLetter, Mouth, decode, encode, open_inner, open_letter, seal_letter
-from cluster.letters.drills import DrillNonces, DrillOrder
-from cluster.letters.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedLetter
-from cluster.letters.transcripts import Frame, frame_bytes, read_transcript
-from cluster.records.chain import NO_WALLET, Record
+from cluster.messages.codec import BadLetter, Mouth, decode, encode, open_inner, open_letter, seal_letter
+from cluster.messages.drills import DrillNonces, DrillOrder
+from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedLetter
+from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
 from cluster.records.drills import DrillSigned
 from cluster.records.journal import AnswerKept, RosterKept, note, read
+from cluster.records.log import NO_WALLET, Record
 from cluster.requests.drills import challenge, round_id
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts

@@ -16,12 +16,12 @@ from worlds.tampering import TAMPERED
 from assent.cli.commands import run
 from cluster.audit import Run
 from cluster.audit.budget_model import Spend, at_most, part_of, places
-from cluster.letters.transcripts import TRANSCRIPT_HEAD
-from cluster.records.chain import Record
+from cluster.messages.transcripts import TRANSCRIPT_HEAD
 from cluster.records.journal import (
     SignedKept,
     read,
 )
+from cluster.records.log import Record
 from cluster.settings.files import profile_of_text
 from cluster.storage.reading import read_chain
 from cluster.storage.store import APPLICATION_ID, SCHEMA_VERSION, Store

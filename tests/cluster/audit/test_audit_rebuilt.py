@@ -16,12 +16,12 @@ from worlds.tampering import TAMPERED, without
 from worlds.world import TestIdentity
 
 from cluster.audit.ends import _Written
-from cluster.letters.codec import Mouth, header_of, open_letter, seal_letter
-from cluster.letters.kinds import Final, Kind, NodeStatus, SignedLetter, Status
-from cluster.letters.transcripts import Frame, frame_bytes, read_transcript
-from cluster.records.chain import Record
+from cluster.messages.codec import Mouth, header_of, open_letter, seal_letter
+from cluster.messages.kinds import Final, Kind, NodeStatus, SignedLetter, Status
+from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
 from cluster.records.clocks import BootKept, RecoveredKept
 from cluster.records.journal import FinalKept, RequestKept, note, read
+from cluster.records.log import Record
 from cluster.storage.reading import read_chain
 
 pytestmark = pytest.mark.slow

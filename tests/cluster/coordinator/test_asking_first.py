@@ -12,8 +12,8 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.asking import PATIENCE_MS
 from cluster.coordinator.news import GATHER_MS, RUN
-from cluster.letters.codec import Mouth, open_letter
-from cluster.letters.kinds import Decision, Final, Kind, Propose
+from cluster.messages.codec import Mouth, open_letter
+from cluster.messages.kinds import Decision, Final, Kind, Propose
 from cluster.node.ticket import State
 from cluster.records.journal import JudgedKept, read
 from cluster.wallets.wallet import Wallet

@@ -28,9 +28,10 @@ from assent.cli.policy import person_changes
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
 from cluster.errors import Waiting
-from cluster.letters.codec import open_letter
-from cluster.letters.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
-from cluster.letters.kinds import (
+from cluster.machine.step import Outgoing, Step
+from cluster.messages.codec import open_letter
+from cluster.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
+from cluster.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
     Decision,
@@ -40,18 +41,17 @@ from cluster.letters.kinds import (
     OpenList,
     Status,
 )
-from cluster.machine.step import Outgoing, Step
-from cluster.node.owner_words import Answer
-from cluster.process import device_line as client_line
-from cluster.process.device_line import PersonLine
+from cluster.node.owner_commands import Answer
+from cluster.process import device_connection as client_line
+from cluster.process.device_connection import PersonLine
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import read
 from cluster.requests.drills import copy_digest
-from cluster.requests.shelf import most_sessions
+from cluster.requests.request_store import most_sessions
 from cluster.requests.subject import Subject
 from cluster.storage.datadir import DataDir
 from cluster.transport import NodeEndpoint
-from cluster.transport.dialer import LinkState
+from cluster.transport.connector import LinkState
 from cluster.wallets.scheme_table import SCHEMES
 from cluster.wallets.wallet import Wallet
 

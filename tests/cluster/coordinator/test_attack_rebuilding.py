@@ -16,9 +16,10 @@ from cluster.coordinator.job import Job, Session
 from cluster.coordinator.sessions import MAX_HELD_SESSIONS, Sessions
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import Mouth, encode, header_of, open_letter, seal_letter
-from cluster.letters.hello import RESTART_EVERY_MS
-from cluster.letters.kinds import (
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Mouth, encode, header_of, open_letter, seal_letter
+from cluster.messages.hello import RESTART_EVERY_MS
+from cluster.messages.kinds import (
     NO_ID,
     Body,
     Decision,
@@ -34,8 +35,7 @@ from cluster.letters.kinds import (
     SignedLetter,
     SignerPart,
 )
-from cluster.machine.turn import Turn
-from cluster.node.owner_words import AddressesUsed, Answer
+from cluster.node.owner_commands import AddressesUsed, Answer
 from cluster.node.rebuilding import GIVE_EVERY_MS, OFFER_EVERY_MS
 from cluster.requests.subject import check_parts
 from cluster.roster.roster import digest

@@ -8,7 +8,7 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.awaited import awaited
-from cluster.letters.kinds import Decision
+from cluster.messages.kinds import Decision
 
 
 def names(world: World) -> set[str]:

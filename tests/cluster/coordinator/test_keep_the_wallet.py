@@ -9,8 +9,8 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import Mouth, encode
-from cluster.letters.kinds import HeldList, HeldWallet, HeldWalletId, Kind
+from cluster.messages.codec import Mouth, encode
+from cluster.messages.kinds import HeldList, HeldWallet, HeldWalletId, Kind
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import CopyConfirmed, RosterKept, UsedKept, WalletComplete, WalletKept, note
 from cluster.wallets.wallet import Wallet, known_keys

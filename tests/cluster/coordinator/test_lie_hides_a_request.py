@@ -5,8 +5,8 @@ from __future__ import annotations
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Decision, Kind, Request
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Decision, Kind, Request
 
 
 class TwoClients(World):

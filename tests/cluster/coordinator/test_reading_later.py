@@ -6,8 +6,8 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.coordinator.signing import LOOK_EVERY_MS
-from cluster.letters.codec import Mouth, open_letter
-from cluster.letters.kinds import Kind, Request, SignedLetter, Status
+from cluster.messages.codec import Mouth, open_letter
+from cluster.messages.kinds import Kind, Request, SignedLetter, Status
 from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -16,10 +16,10 @@ from worlds.world import World
 
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import open_letter, seal_letter
-from cluster.letters.kinds import Kind
 from cluster.machine.step import Outgoing
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import Answer
 from cluster.wallets.wallet import Wallet
 
 BOTH = ("coord", "coord2")

@@ -19,11 +19,11 @@ from worlds.world import World
 from cluster.coordinator import held_wallets
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import DrillView, SigningView
-from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
-from cluster.letters.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
-from cluster.letters.kinds import Cosigned, HeldFinal, Kind, Request, SignedLetter
 from cluster.machine.step import Outgoing
-from cluster.node.owner_words import Answer, CopyShown
+from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
+from cluster.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedLetter
+from cluster.node.owner_commands import Answer, CopyShown
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import describe
 from cluster.roster.roster import digest

@@ -9,8 +9,8 @@ from worlds.world import World
 
 from cluster.devices.asked import Asked, asked_before
 from cluster.devices.wallet_book import WalletBook
-from cluster.records.chain import Record
 from cluster.records.journal import ClosedKept, note
+from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

@@ -8,7 +8,7 @@ from worlds.world import World
 
 from cluster.devices.asked import asked_before
 from cluster.devices.wallet_book import WalletBook
-from cluster.letters.codec import encode
+from cluster.messages.codec import encode
 from cluster.records.journal import CharterKept, ClosedKept, RequestKept, WalletKept, note
 from cluster.requests import subject
 from taproot import PsbtRefused

@@ -8,11 +8,11 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.wire import Envelope, honest, rough
 from worlds.world import Crash, TestIdentity, World
 
-from cluster.letters.codec import Letter, Mouth, open_letter
-from cluster.letters.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedLetter, Verdict
 from cluster.machine.step import Outgoing
-from cluster.node.owner_words import Freeze, Thaw
-from cluster.node.people_words import MAX_WORDS
+from cluster.messages.codec import Letter, Mouth, open_letter
+from cluster.messages.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedLetter, Verdict
+from cluster.node.owner_commands import Freeze, Thaw
+from cluster.node.people_replies import MAX_WORDS
 from cluster.records.journal import PersonSaidKept, SignedKept, read
 
 

@@ -13,8 +13,8 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
 from cluster.devices.person_changes import ChangesSeen, ChangeView
-from cluster.letters.codec import Mouth, open_letter, seal_letter
-from cluster.letters.kinds import (
+from cluster.messages.codec import Mouth, open_letter, seal_letter
+from cluster.messages.kinds import (
     NO_ID,
     Body,
     ChangeList,
@@ -28,7 +28,7 @@ from cluster.letters.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.letters.policies import MAX_ANNOUNCED, OpenChange
+from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS, Pending
 from cluster.records.changes import ChangeAnswered, ConsentKept
 from cluster.requests.policy_changes import Terms

@@ -14,8 +14,8 @@ from worlds.world import World
 from cluster.coordinator.people import MAX_WORDS
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
-from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
-from cluster.letters.kinds import (
+from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
     Body,

@@ -7,9 +7,9 @@ from worlds.spends import RESCUE
 from worlds.world import World
 
 from cluster.devices.sweep import Listed, own_coins, sweep
-from cluster.letters.codec import encode
-from cluster.letters.kinds import NO_ID
-from cluster.letters.signing import Request
+from cluster.messages.codec import encode
+from cluster.messages.kinds import NO_ID
+from cluster.messages.signing import Request
 from cluster.requests.subject import describe
 from cluster.wallets.backup import backup_of, read_backup, write_backup
 from cluster.wallets.wallet import Wallet

@@ -13,7 +13,7 @@ from worlds.restarted import check_devices
 from worlds.spends import payment
 from worlds.world import Crash
 
-from cluster.node.owner_words import Freeze, NothingToAnswer, Thaw
+from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
 from cluster.requests.drills import copy_digest
 
 pytestmark = pytest.mark.slow

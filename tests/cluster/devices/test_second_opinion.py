@@ -13,9 +13,9 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from cluster.errors import UsageError
-from cluster.letters.codec import encode, header_of
-from cluster.letters.kinds import Kind
 from cluster.machine.step import Step
+from cluster.messages.codec import encode, header_of
+from cluster.messages.kinds import Kind
 from cluster.process.party import opened
 from cluster.records.journal import CharterKept, ClosedKept, RequestKept, RosterKept, WalletKept, read
 from cluster.requests import subject

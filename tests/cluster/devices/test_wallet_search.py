@@ -17,9 +17,9 @@ from cluster.devices.client import Client
 from cluster.devices.taking import called, lacks, taken, unmistakable
 from cluster.devices.wallet_book import WalletBook, full_name
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
-from cluster.letters.codec import Letter, decode, encode, open_letter
-from cluster.letters.kinds import Kind, Status, WalletShown
 from cluster.machine.turn import Turn
+from cluster.messages.codec import Letter, decode, encode, open_letter
+from cluster.messages.kinds import Kind, Status, WalletShown
 from cluster.node.plans import Plans
 from cluster.wallets.backup import Backup, BackupError
 from cluster.wallets.charter import Charter, LeafPlan

@@ -17,13 +17,13 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from assent.cli.commands import _assent, run
+from cluster.admin.evidence import EvidenceDesk, Held
 from cluster.devices.client_views import SigningView
 from cluster.evidence.file import EvidenceError, read_evidence, write_evidence
 from cluster.evidence.proof import FORKED, Evidence, NotProven, prove
-from cluster.letters.codec import encode, open_inner, seal_letter
-from cluster.letters.kinds import Kind, OrderEntry, SignedLetter
 from cluster.machine.step import Outgoing
-from cluster.owner.evidence import EvidenceDesk, Held
+from cluster.messages.codec import encode, open_inner, seal_letter
+from cluster.messages.kinds import Kind, OrderEntry, SignedLetter
 from cluster.records.journal import ComplaintKept, read
 from cluster.roster.file import write_roster_file
 from cluster.wallets.backup import Backup, backup_of

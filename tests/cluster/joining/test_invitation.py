@@ -1,7 +1,7 @@
 """An invitation is read as people copy it, and a wrong one costs nothing but a line."""
 
 import pytest
-from worlds.meetings import fresh_invitation
+from worlds.pairings import fresh_invitation
 
 from cluster.errors import UsageError
 from cluster.joining.invitation import Invitation

@@ -7,9 +7,9 @@ from itertools import pairwise
 from msgspec.structs import replace
 from worlds.world import World
 
-from cluster.joining.tries import MOST_TRIES, tries
-from cluster.letters.codec import encode
-from cluster.node.owner_words import Answer, CopyShown
+from cluster.joining.retries import MOST_TRIES, tries
+from cluster.messages.codec import encode
+from cluster.node.owner_commands import Answer, CopyShown
 from cluster.roster.roster import digest
 
 

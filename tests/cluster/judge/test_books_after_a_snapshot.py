@@ -8,12 +8,12 @@ from worlds.twins import unlike
 from worlds.wire import Envelope
 
 from cluster.judge.books import Books
-from cluster.letters.kinds import Kind
 from cluster.machine.step import Now
-from cluster.records.chain import NO_WALLET, Record
+from cluster.messages.kinds import Kind
 from cluster.records.clocks import RecoveredKept, SpendsMoved
 from cluster.records.journal import SignedKept, note
 from cluster.records.listed import Listed
+from cluster.records.log import NO_WALLET, Record
 
 DAY_MS = 86_400_000
 WALLET = b"w" * 32

@@ -7,7 +7,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wrong_clocks import WrongClocks
 
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.node.owner_words import ClockConfirmed, Freeze, Thaw
+from cluster.node.owner_commands import ClockConfirmed, Freeze, Thaw
 from cluster.wallets.wallet import Wallet
 
 DAY_MS = 86_400_000

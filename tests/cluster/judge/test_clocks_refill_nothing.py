@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
-from cluster.records.chain import NO_WALLET, Body
 from cluster.records.clocks import BootKept
 from cluster.records.journal import SignedKept
 from cluster.records.listed import Listed
+from cluster.records.log import NO_WALLET, Body
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from policy.budget.clock import SLACK_MS, SPREAD_MS

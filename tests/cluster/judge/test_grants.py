@@ -12,12 +12,12 @@ from worlds.evil import signed_by
 from worlds.quorums import DAY_MS, HOUR_MS, Quorums
 from worlds.spends import STRANGER
 
+from cluster.admin.node_handler import NodeDesk, proof_of
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.judge.grants import MAX_LIVE, GrantBody, Grants, sign_grant
-from cluster.letters.codec import decode, encode
-from cluster.letters.kinds import Decision, Kind
-from cluster.node.owner_words import ClockConfirmed, GrantGiven, NothingToAnswer
-from cluster.owner.node_desk import NodeDesk, proof_of
+from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import Decision, Kind
+from cluster.node.owner_commands import ClockConfirmed, GrantGiven, NothingToAnswer
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import GrantKept, GrantRevoked, note, read
 

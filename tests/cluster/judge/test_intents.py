@@ -10,10 +10,10 @@ from worlds.quorums import DAY_MS, HOUR_MS, Quorums, coin
 from worlds.spends import STRANGER
 from worlds.world import TestIdentity
 
-from cluster.letters.codec import BadLetter, Mouth, open_inner, seal_letter
-from cluster.letters.kinds import Decision, Kind, Request, SignedLetter
 from cluster.machine.step import Now
-from cluster.node.owner_words import ClockConfirmed
+from cluster.messages.codec import BadLetter, Mouth, open_inner, seal_letter
+from cluster.messages.kinds import Decision, Kind, Request, SignedLetter
+from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import read_intent, sign_intent
 from cluster.requests.subject import describe, understand

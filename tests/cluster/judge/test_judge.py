@@ -16,17 +16,17 @@ from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerWord, Words
 from cluster.judge.policy_judge import CLOCK_EVERY_MS, PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
-from cluster.letters.codec import encode
-from cluster.letters.kinds import NO_ID, Decision, Request, SignedLetter
 from cluster.machine.step import Now
+from cluster.messages.codec import encode
+from cluster.messages.kinds import NO_ID, Decision, Request, SignedLetter
 from cluster.process.config import Config
 from cluster.process.party import Party
 from cluster.process.serving_node import serve_node
-from cluster.records.chain import NO_WALLET
 from cluster.records.clocks import BootKept, ClockKept, HourKept, RecoveredKept
 from cluster.records.freezes import FreezeDelayed, FreezeHeard
 from cluster.records.journal import PolicyKept, SignedKept
 from cluster.records.listed import Listed
+from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject, describe
 from cluster.settings.files import profile_of_text, profile_of_texts
 from cluster.storage.datadir import DataDir

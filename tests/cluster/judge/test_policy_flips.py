@@ -16,10 +16,10 @@ from worlds.spends import STRANGER
 
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.judge.profiles import Texts
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Decision, Kind, Request, Verdict
-from cluster.node.owner_words import Answer
-from cluster.records.chain import NO_WALLET
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Decision, Kind, Request, Verdict
+from cluster.node.owner_commands import Answer
+from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject, describe
 from curve import tagged_hash
 from policy.judging.conditions import CONDITIONS

@@ -7,9 +7,9 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 
 from cluster.machine.step import Now
-from cluster.node.owner_words import ClockConfirmed
-from cluster.records.chain import NO_WALLET
+from cluster.node.owner_commands import ClockConfirmed
 from cluster.records.clocks import RecoveredKept
+from cluster.records.log import NO_WALLET
 
 DAY_MS = 86_400_000
 POLICY = f"""\

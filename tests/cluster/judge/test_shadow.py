@@ -11,10 +11,10 @@ from cluster.judge.judgement import NOTHING_SAID
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowWord
-from cluster.letters.kinds import Decision
-from cluster.node.owner_words import Answer, NothingToAnswer
-from cluster.records.chain import NO_WALLET
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import read
+from cluster.records.log import NO_WALLET
 from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowSaid
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet

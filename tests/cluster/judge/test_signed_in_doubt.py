@@ -7,8 +7,8 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, honest
 
-from cluster.letters.kinds import Kind
-from cluster.node.owner_words import ClockConfirmed
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import ClockConfirmed
 from cluster.wallets.wallet import Wallet
 
 DAY_MS = 86_400_000

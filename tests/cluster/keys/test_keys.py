@@ -14,7 +14,7 @@ from zmq.utils import z85
 from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
-from cluster.keys.seed_words import SeedWordsError
+from cluster.keys.seed_phrase import SeedWordsError
 
 ZEROS = "abandon " * 23 + "art"
 NETWORKS = ("mainnet", "testnet4", "signet", "regtest")

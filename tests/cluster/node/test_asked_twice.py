@@ -6,8 +6,8 @@ import pytest
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.letters.kinds import Decision
-from cluster.node.owner_words import Answer
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import Answer
 
 POLICY = """\
 schema: 1

@@ -15,12 +15,12 @@ from worlds.values import replace
 from cluster.devices.client_views import SigningView
 from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import encode, header_of
-from cluster.letters.kinds import Decision, Kind
+from cluster.messages.codec import encode, header_of
+from cluster.messages.kinds import Decision, Kind
 from cluster.node.chain import SPLIT, STANDS_STILL, UNHEARD, WENT_BACK
-from cluster.node.owner_words import ClockConfirmed
-from cluster.records.chain import Record
+from cluster.node.owner_commands import ClockConfirmed
 from cluster.records.journal import RosterKept, SignedKept, note, read
+from cluster.records.log import Record
 from cluster.records.sources import ChainFactsKept
 from cluster.storage.store import Store
 from policy.budget.bookings import Scope

@@ -15,13 +15,13 @@ from worlds.changing import (
 )
 from worlds.policed import kept_policy
 
-from cluster.letters.kinds import PolicyChange
+from cluster.admin.policies import changes_shown
+from cluster.messages.kinds import PolicyChange
 from cluster.node.own_changes import MAX_A_DAY
-from cluster.node.owner_words import Answer, NothingToAnswer
-from cluster.owner.policies import changes_shown
-from cluster.records.chain import NO_WALLET
+from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.changes import ChangeEnded, ChangeHeard, ChangeProposed, ConsentKept
 from cluster.records.journal import PolicyKept, note
+from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Direction
 
 DAY_MS = 24 * HOUR_MS

@@ -11,11 +11,11 @@ from worlds.spends import payment
 from worlds.wire import Envelope, rough
 from worlds.world import TestIdentity
 
-from cluster.letters.kinds import Decision, Kind, PolicyChange, PolicyEnded, PolicyRelay, SignedLetter
 from cluster.machine.step import Step
-from cluster.node.heard_changes import MAX_HEARD
+from cluster.messages.kinds import Decision, Kind, PolicyChange, PolicyEnded, PolicyRelay, SignedLetter
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS
-from cluster.node.owner_words import Answer, NothingToAnswer
+from cluster.node.owner_commands import Answer, NothingToAnswer
+from cluster.node.peer_changes import MAX_HEARD
 from cluster.records.changes import ChangeEnded, ChangeHeard
 from cluster.records.journal import PolicyKept, read
 from cluster.wallets.wallet import Wallet

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from worlds.changing import HOUR_MS, OWNER_ALONE, looser
 from worlds.wrong_clocks import WrongClocks
 
-from cluster.letters.kinds import Kind
-from cluster.node.owner_words import ClockConfirmed, Freeze
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import ClockConfirmed, Freeze
 from cluster.wallets.wallet import Wallet
 
 FREEZE_MS, COOLDOWN_MS = 72 * HOUR_MS, 24 * HOUR_MS

@@ -11,10 +11,10 @@ from worlds.outside import Outsiderly
 from worlds.values import replace
 from worlds.wire import Envelope, honest
 
-from cluster.letters.kinds import Decision, Kind, Order, SignedLetter, Verdict
 from cluster.machine.step import Outgoing
-from cluster.records.chain import Record
+from cluster.messages.kinds import Decision, Kind, Order, SignedLetter, Verdict
 from cluster.records.listed import Listed
+from cluster.records.log import Record
 from cluster.requests.offers import NONCES_USED
 
 YEAR_MS = 365 * 86_400_000

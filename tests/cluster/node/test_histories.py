@@ -18,10 +18,10 @@ from worlds.twins import unlike
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.letters.codec import open_letter
-from cluster.letters.kinds import Decision, Kind
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, Freeze, NothingToAnswer, Thaw
+from cluster.messages.codec import open_letter
+from cluster.messages.kinds import Decision, Kind
+from cluster.node.owner_commands import Answer, Freeze, NothingToAnswer, Thaw
 from cluster.requests.subject import Subject
 
 HOUR_MS = 3_600_001

@@ -9,11 +9,11 @@ from worlds.changing import HOUR_MS, ChangingWorld
 from worlds.spends import STRANGER, payment
 
 from cluster.judge.profiles import Profiles, Texts
-from cluster.letters.kinds import Decision
-from cluster.node.owner_words import NothingToAnswer, PolicyProposed
-from cluster.records.chain import NO_WALLET
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.records.changes import ChangeListsProposed
 from cluster.records.journal import PolicyListsKept, note, read
+from cluster.records.log import NO_WALLET
 from cluster.settings.files import profile_of_texts
 from cluster.storage.store import MAX_BODY_BYTES
 from policy.comparing.diff import Direction

@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from worlds.world import TestIdentity
 
-from cluster.letters.codec import Letter, Mouth, open_inner
-from cluster.letters.kinds import Kind, PersonSays
-from cluster.node.people_words import MAX_WORDS, PeopleWords
+from cluster.messages.codec import Letter, Mouth, open_inner
+from cluster.messages.kinds import Kind, PersonSays
+from cluster.node.people_replies import MAX_WORDS, PeopleWords
 
 ANN, BOB = TestIdentity("ann"), TestIdentity("bob")
 SPENDS = (b"\x01" * 32, b"\x02" * 32)

@@ -18,15 +18,15 @@ from worlds.twins import unlike
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
+from cluster.admin.node_handler import NodeDesk
 from cluster.errors import StateError, StorageFault
 from cluster.judge.books import Books
-from cluster.letters.codec import encode
-from cluster.letters.kinds import Decision, Kind, SignedLetter
-from cluster.node.owner_words import Answer, ClockConfirmed
-from cluster.owner.node_desk import NodeDesk
-from cluster.records.chain import Head, Record
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.records.journal import ComplaintKept, SignedKept, note, read
 from cluster.records.listed import Listed
+from cluster.records.log import Head, Record
 from cluster.records.snapshots import SnapshotKept
 from cluster.records.standing import snapshot_of
 from cluster.requests.subject import Subject

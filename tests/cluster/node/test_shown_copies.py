@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from worlds.outside import Outsiderly
 from worlds.world import World
 
-from cluster.letters.codec import encode
-from cluster.node.owner_words import Answer, CopyShown, NothingToAnswer
+from cluster.messages.codec import encode
+from cluster.node.owner_commands import Answer, CopyShown, NothingToAnswer
 from cluster.roster.roster import digest
 from cluster.wallets.backup import backup_of, read_backup, write_backup
 from cluster.wallets.charter import LeafPlan

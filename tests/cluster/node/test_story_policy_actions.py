@@ -8,11 +8,11 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision, Kind, PartialSignatures, Verdict
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
-from cluster.records.chain import Body
+from cluster.messages.kinds import Decision, Kind, PartialSignatures, Verdict
+from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 from cluster.records.journal import FrozenKept, NoticeKept, ThawedKept, WaitKept, read
+from cluster.records.log import Body
 from cluster.requests.subject import request_number
 from cluster.wallets.wallet import Wallet
 

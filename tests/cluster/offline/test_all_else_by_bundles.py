@@ -4,15 +4,15 @@ from contextlib import suppress
 
 import pytest
 from msgspec.structs import replace
+from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, forged
 from worlds.policed import FRIENDS
 from worlds.rescuing import Rescue, RescueWorld
-from worlds.safe import DAY_MS, PowerCut, SafeWorld, forged
 from worlds.spends import RESCUE, sweep
 
 from assent.cli.commands import run
-from cluster.letters.codec import stored_letter
-from cluster.letters.offline import BundleAsk, Outcome
-from cluster.node.owner_words import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
+from cluster.messages.codec import stored_letter
+from cluster.messages.offline import BundleAsk, Outcome
+from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
 from cluster.offline.envelope import There, unwrap, wrap
 from cluster.requests.drills import proves_alone
 

@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
-from worlds.safe import DAY_MS, SafeWorld, body, forged, needing
+from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 
 from cluster.errors import ClusterError, UsageError
-from cluster.letters.codec import SIGNATURE_DOMAIN, seal_letter, stored_letter
-from cluster.letters.kinds import NO_ID, Decision, Kind, NonceRequest, Order, OrderEntry, SignedLetter
-from cluster.letters.offline import BundleAsk, Outcome, Quorum
+from cluster.messages.codec import SIGNATURE_DOMAIN, seal_letter, stored_letter
+from cluster.messages.kinds import NO_ID, Decision, Kind, NonceRequest, Order, OrderEntry, SignedLetter
+from cluster.messages.offline import BundleAsk, Outcome, Quorum
 from cluster.offline.envelope import Back, There, unwrap, wrap
 
 

@@ -2,13 +2,13 @@
 
 import pytest
 from msgspec.structs import replace
+from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 from worlds.policed import FRIENDS
-from worlds.safe import DAY_MS, SafeWorld, body, forged, needing
 
 from cluster.errors import NonceError, Refused, UsageError
-from cluster.node.owner_words import PolicyProposed
+from cluster.node.owner_commands import PolicyProposed
 from cluster.offline.envelope import There, unwrap, wrap
-from cluster.records.chain import Anchored
+from cluster.records.log import Anchored
 
 
 @pytest.fixture

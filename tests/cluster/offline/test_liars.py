@@ -4,13 +4,13 @@ import dataclasses
 
 import pytest
 from msgspec.structs import replace
+from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 from worlds.policed import FRIENDS
-from worlds.safe import DAY_MS, SafeWorld, body, forged, needing
 from worlds.spends import STRANGER, payment
 
-from cluster.letters.codec import header_of, seal_letter, stored_letter
-from cluster.letters.kinds import NO_ID, Kind, OrderEntry, PartialSignatures, PolicyChange, SignedLetter
-from cluster.letters.offline import BundleAnswer, BundleAsk, ChangeSeen, Outcome, SignedOffline
+from cluster.messages.codec import header_of, seal_letter, stored_letter
+from cluster.messages.kinds import NO_ID, Kind, OrderEntry, PartialSignatures, PolicyChange, SignedLetter
+from cluster.messages.offline import BundleAnswer, BundleAsk, ChangeSeen, Outcome, SignedOffline
 from cluster.node.reserving import MAX_RESERVED
 from cluster.offline.envelope import unwrap
 from cluster.wallets.scheme import Signer

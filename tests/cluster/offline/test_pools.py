@@ -3,11 +3,11 @@
 from contextlib import nullcontext
 
 import pytest
-from worlds.safe import DAY_MS, PowerCut, SafeWorld, needing
+from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
 
 from cluster.errors import NonceError, StateError, UsageError
-from cluster.letters.codec import decode
-from cluster.letters.offline import Outcome
+from cluster.messages.codec import decode
+from cluster.messages.offline import Outcome
 from cluster.offline.pool import Kept
 
 BOTH = ("node3", "node4")

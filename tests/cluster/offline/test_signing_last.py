@@ -3,10 +3,10 @@
 from itertools import permutations
 
 import pytest
-from worlds.safe import SafeWorld
+from worlds.air_gapped import SafeWorld
 from worlds.spends import payment
 
-from cluster.letters.kinds import NO_ID, Request
+from cluster.messages.kinds import NO_ID, Request
 from cluster.requests.subject import read_once
 from cluster.wallets.scheme import Signer
 from curve import SecretScalar

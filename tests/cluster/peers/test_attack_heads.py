@@ -23,12 +23,12 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.wire import Envelope, Hook, honest
 
-from cluster.letters.codec import Letter, Mouth, header_of
-from cluster.letters.heads import MAX_WALLETS, TAG_BYTES, Heartbeat, WalletBeat
-from cluster.letters.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedLetter
-from cluster.letters.statements import statement_of
 from cluster.machine.turn import LETTER_LIFE_MS
-from cluster.node.owner_words import QuarantineEnded
+from cluster.messages.codec import Letter, Mouth, header_of
+from cluster.messages.heads import MAX_WALLETS, TAG_BYTES, Heartbeat, WalletBeat
+from cluster.messages.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedLetter
+from cluster.messages.statements import statement_of
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.heads import ANSWER_EVERY_MS, REBUILT_MS
 from cluster.peers.heartbeats import KEEP_BYTES, KEEP_EVERY_MS, MAX_SETTLED

@@ -9,10 +9,10 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, honest
 from worlds.wrong_clocks import WrongClocks
 
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import ClockAsk, ClockRelay, ClockSaid, Kind
 from cluster.machine.step import Now
-from cluster.node.owner_words import ClockConfirmed, Freeze
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind
+from cluster.node.owner_commands import ClockConfirmed, Freeze
 from cluster.records.journal import read
 
 DAY_MS = 24 * HOUR_MS

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.letters.heads import MAX_STATEMENTS
-from cluster.letters.kinds import SignedLetter
-from cluster.letters.statements import Statement
+from cluster.messages.heads import MAX_STATEMENTS
+from cluster.messages.kinds import SignedLetter
+from cluster.messages.statements import Statement
 from cluster.peers.lives import MAX_LIVES, ROLLED_BACK, TWO_LIVES, Lives
 from curve import tagged_hash
 

@@ -8,9 +8,9 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import ClockAsk, ClockRelay, ClockSaid, Kind, SignedLetter
 from cluster.machine.step import Now
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind, SignedLetter
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.clocks import ANSWER_EVERY_MS, FRESH_MS
 from cluster.requests.approvals import CLOCK_SKEW_MS

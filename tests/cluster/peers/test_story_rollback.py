@@ -26,18 +26,18 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge
 
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedLetter
 from cluster.machine.step import Now
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedLetter
 from cluster.node.node import HELLO_EVERY_MS
-from cluster.node.owner_words import Freeze, QuarantineEnded
+from cluster.node.owner_commands import Freeze, QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK, UNPROVEN
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
-from cluster.records.chain import Anchored, Record
 from cluster.records.clocks import BootKept, RecoveredKept
 from cluster.records.heads import LineageKept, PeerHeads
 from cluster.records.journal import SignedKept, note, read
+from cluster.records.log import Anchored, Record
 from cluster.requests.subject import Subject
 
 COPIES = int(os.environ.get("ASSENT_ROLLBACK_COPIES", "100"))

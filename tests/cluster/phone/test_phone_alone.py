@@ -16,7 +16,7 @@ from cluster.phone.device import device_of, unsealed
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
 from cluster.phone.world import Journal
-from cluster.records.chain import NO_WALLET, Record
+from cluster.records.log import NO_WALLET, Record
 
 SECRET, PASSKEY = b"f" * 32, b"the passkey's id"
 

@@ -13,11 +13,11 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from chain.source import Tip
-from cluster.holdings.book import Book
-from cluster.holdings.sync import follow
 from cluster.judge.chain_news import ChainNews
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
+from cluster.walletdb.database import Book
+from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
 
 PUBLIC = PublicWallet.of_key(

@@ -21,7 +21,7 @@ from cluster.process.driver import (
     Driver,
     system_clock,
 )
-from cluster.records.chain import NO_WALLET, Record
+from cluster.records.log import NO_WALLET, Record
 from cluster.storage.store import Store
 from cluster.transport import (
     MAX_LETTER_BYTES,

@@ -12,7 +12,8 @@ import pytest
 
 from assent.cli.commands import run
 from cluster.errors import StateError, StorageFault
-from cluster.process import device_line, device_snapshots
+from cluster.process import device_connection as device_line
+from cluster.process import device_snapshots
 from cluster.process import party as parties
 from cluster.process.party import Party, opened
 from cluster.records.journal import UsedKept, note, read

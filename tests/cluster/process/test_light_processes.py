@@ -10,10 +10,10 @@ import pytest
 pytestmark = pytest.mark.slow
 
 EDGE = "assent.cli.run, cluster.process.serving"
-NODE = f"{EDGE}_node, cluster.node.node, cluster.owner.node_desk, cluster.judge.policy_judge"
-COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.owner.coordinator_desk"
+NODE = f"{EDGE}_node, cluster.node.node, cluster.admin.node_handler, cluster.judge.policy_judge"
+COORDINATOR = f"{EDGE}_coordinator, cluster.coordinator.coordinator, cluster.admin.coordinator_handler"
 WALLETS = (
-    "cluster.process.ownership, assent.cli.wallet_list, assent._client.records, cluster.owner.wallet_facts"
+    "cluster.process.ownership, assent.cli.wallet_list, assent._client.records, cluster.admin.wallet_facts"
 )
 NOBODY = {"asyncio", "cryptography", "http.client", "ssl"}
 

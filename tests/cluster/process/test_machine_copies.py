@@ -8,7 +8,7 @@ import pytest
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.letters.kinds import Kind
+from cluster.messages.kinds import Kind
 from cluster.node.signing import MACHINE_COPIED
 from cluster.process.machine_copies import CopyWatch, is_copy
 

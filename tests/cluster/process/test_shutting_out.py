@@ -17,7 +17,7 @@ HAS_LANDLOCK = (
 READS = """
 import sys, threading
 from pathlib import Path
-from cluster.process.shutting_out import shut_out
+from cluster.process.sandbox import shut_out
 home = Path(sys.argv[1])
 print(repr(shut_out(home / "node", home / "credentials", home / "missing")))
 def read():
@@ -49,6 +49,6 @@ def test_only_what_is_hidden_cannot_be_read(tmp_path: Path) -> None:
 
 
 def test_nothing_to_hide(tmp_path: Path) -> None:
-    from cluster.process.shutting_out import shut_out
+    from cluster.process.sandbox import shut_out
 
     assert shut_out(tmp_path / "missing") == ""

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from worlds.world import TestIdentity, World
 
-from cluster.letters.codec import BadLetter, Mouth
-from cluster.letters.kinds import Busy, ClockAsk, ClockRelay, Kind, SignedLetter
+from cluster.messages.codec import BadLetter, Mouth
+from cluster.messages.kinds import Busy, ClockAsk, ClockRelay, Kind, SignedLetter
 from cluster.requests.approvals import check_peer, open_carried
 
 CARRIED = frozenset({Kind.CLOCK_ASK, Kind.CLOCK_SAID})

@@ -12,10 +12,10 @@ from worlds.wire import Envelope, honest
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import open_letter, seal_letter
-from cluster.letters.kinds import KINDS, Cosigned, Decision, Kind, Request, SignerPart
+from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.kinds import KINDS, Cosigned, Decision, Kind, Request, SignerPart
 from cluster.records.journal import ComplaintKept, FinalKept, read
-from cluster.requests import shelf as requests
+from cluster.requests import request_store as requests
 from cluster.requests import subject as subjects
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import with_parts

@@ -13,11 +13,11 @@ from worlds.world import ScriptedJudge, World
 
 import taproot
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Decision, Kind, Request
-from cluster.node.owner_words import Answer, NothingToAnswer
-from cluster.records.chain import Body
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Decision, Kind, Request
+from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import ClosedKept, FinalKept, JudgedKept, RequestKept, SignedKept, note, read
+from cluster.records.log import Body
 from cluster.requests import subject as subjects
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet

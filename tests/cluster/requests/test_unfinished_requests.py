@@ -8,7 +8,7 @@ from worlds.outside import Outsiderly
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.node.node import Node
-from cluster.requests.shelf import HALFWAY_WINDOW_MS, Quota
+from cluster.requests.request_store import HALFWAY_WINDOW_MS, Quota
 
 pytestmark = pytest.mark.slow
 

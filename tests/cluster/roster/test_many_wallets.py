@@ -7,7 +7,7 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.keys.seed import Secrets, Seed
-from cluster.letters.types import LISTED_KEYS
+from cluster.messages.types import LISTED_KEYS
 from cluster.roster.roster import MAX_WALLET_INDEX, NodeEntry, wallet_keys
 from curve import tagged_hash
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from worlds.world import World
 
-from cluster.letters.codec import decode, encode
+from cluster.messages.codec import decode, encode
 from cluster.roster.roster import Roster, RosterError, check_roster, digest, match_words
 from cluster.wallets.charter import Charter, check_charter
 

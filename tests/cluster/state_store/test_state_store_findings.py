@@ -13,8 +13,8 @@ from worlds.mirrored import CLUSTER, KEYS, SEALER, WALLET, WRITER, Disk, copied,
 from worlds.state_stores import KINDS, made_store
 
 from cluster.keys.seed import Seed
-from cluster.letters.codec import encode
-from cluster.records.chain import Head, Record
+from cluster.messages.codec import encode
+from cluster.records.log import Head, Record
 from cluster.state_store import (
     DirectoryStore,
     KeyValue,

@@ -15,7 +15,7 @@ from worlds.state_stores import KINDS, vss_client
 from worlds.vss_double import VssDouble, fields, vss_double
 
 from cluster.errors import StateError
-from cluster.records.chain import Head, Record
+from cluster.records.log import Head, Record
 from cluster.state_store import DirectoryStore, StateStore, StoreUnavailable
 from cluster.state_store import feed as feed_module
 from cluster.state_store.mark_file import MarkFile

@@ -30,7 +30,7 @@ from cluster.state_store import (
 )
 from cluster.state_store import vss_messages as messages
 from cluster.state_store.config import address_of
-from cluster.state_store.http_line import SLOWEST_BYTES_S, HttpLine
+from cluster.state_store.http_connection import SLOWEST_BYTES_S, HttpLine
 from cluster.state_store.vss import MAX_OBJECT_REPLY, VssStore, bearer_login, signature_login
 
 # The wire.

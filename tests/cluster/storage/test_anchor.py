@@ -9,10 +9,10 @@ from worlds.older_disks import Unvouched, head_of, lived, put_back, quarantine
 
 from cluster.errors import ConfigError, StorageFault
 from cluster.keys.seed import Seed
-from cluster.node.owner_words import QuarantineEnded
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.peers.heads import ANCHOR_SILENT
 from cluster.process.config import Config, read_config, write_config
-from cluster.records.chain import NO_ANCHOR, Anchored, Head
+from cluster.records.log import NO_ANCHOR, Anchored, Head
 from cluster.settings.files import SettingsError
 from cluster.storage.anchor import Anchor
 from cluster.storage.datadir import DataDir

@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from cluster.errors import StateError, StorageFault
-from cluster.records.chain import GENESIS, Head, Record
+from cluster.records.log import GENESIS, Head, Record
 from cluster.storage import store as module
 from cluster.storage.store import MAX_BODY_BYTES, Store
 
@@ -426,7 +426,7 @@ def test_a_closed_store_is_not_used(path: Path) -> None:
 WRITER = """
 import signal, sys
 from pathlib import Path
-from cluster.records.chain import Record
+from cluster.records.log import Record
 from cluster.storage.store import Store
 with Store.open(Path(sys.argv[1])) as store:
     while True:

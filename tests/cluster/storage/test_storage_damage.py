@@ -11,7 +11,7 @@ from random import Random
 import pytest
 
 from cluster.errors import StateError
-from cluster.records.chain import NO_WALLET, Record
+from cluster.records.log import NO_WALLET, Record
 from cluster.storage.store import Store
 
 DAMAGES = int(os.environ.get("ASSENT_DAMAGES", "150"))

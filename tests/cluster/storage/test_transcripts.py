@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import StateError
-from cluster.letters.transcripts import TRANSCRIPT_HEAD, Frame, frame_bytes, read_transcript
+from cluster.messages.transcripts import TRANSCRIPT_HEAD, Frame, frame_bytes, read_transcript
 from cluster.storage.transcript_file import TranscriptFile
 
 ME, YOU, SIGNATURE = b"m" * 32, b"y" * 32, b"s" * 64

@@ -1,18 +1,18 @@
 """On each kind of device, an approval of one PSBT does not sign another PSBT of the same transaction."""
 
 import pytest
+from worlds.air_gapped import SafeWorld, needing
 from worlds.cosigned import CosignedWorld
 from worlds.outside import Outsiderly
 from worlds.policed import PolicedWorld
-from worlds.safe import SafeWorld, needing
 from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice, locking, preimage, swap_for, without_proof
 from worlds.twins import unlike
 
 from cluster.devices.asked import Asked, same_request
-from cluster.letters.kinds import Decision
-from cluster.letters.offline import Outcome
-from cluster.node.owner_words import Answer, ClockConfirmed
+from cluster.messages.kinds import Decision
+from cluster.messages.offline import Outcome
+from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.requests.subject import request_number
 from taproot.framing import read_frame, write_frame
 

@@ -7,9 +7,9 @@ from worlds.evil import EvilCoordinator
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.letters.codec import encode, open_letter
-from cluster.letters.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import encode, open_letter
+from cluster.messages.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
+from cluster.node.owner_commands import Answer
 from cluster.records.journal import KeygenSecond, read
 from cluster.roster.roster import digest
 

@@ -12,9 +12,9 @@ from worlds.world import World
 
 from cluster.devices.client_views import SigningView
 from cluster.evidence.proof import Evidence, NotProven, prove
-from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
-from cluster.letters.kinds import HeldParts, Kind, SignedLetter, SignerPart
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.kinds import HeldParts, Kind, SignedLetter, SignerPart
+from cluster.node.owner_commands import Answer
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, understand
 from cluster.wallets.backup import backup_of

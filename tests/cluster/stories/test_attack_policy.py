@@ -7,8 +7,9 @@ from worlds.evil import signed_by
 from worlds.policed import PolicedWorld, kept_policy
 from worlds.thief import ASKS, BUDGET, DAY_MS, Thief, pay
 
-from cluster.letters.codec import open_inner
-from cluster.letters.kinds import (
+from cluster.machine.step import Now
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import (
     Decision,
     Final,
     Gone,
@@ -16,8 +17,7 @@ from cluster.letters.kinds import (
     PartialSignatures,
     Verdict,
 )
-from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, ClockConfirmed, PolicyProposed
+from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed
 from cluster.records.clocks import RecoveredKept
 from cluster.records.journal import UsedKept, note
 from cluster.requests.subject import Subject

@@ -12,7 +12,7 @@ from worlds.chaos import NODES
 from worlds.evil import signed_by
 from worlds.evil_storm import Storm, allowed, ended_well, held_bytes
 
-from cluster.letters.codec import open_letter
+from cluster.messages.codec import open_letter
 from cluster.records.journal import RequestKept, read
 from cluster.requests.subject import understand
 

@@ -12,10 +12,10 @@ from worlds.evil import resigned
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.letters.codec import encode, open_letter
-from cluster.letters.kinds import Kind
+from cluster.messages.codec import encode, open_letter
+from cluster.messages.kinds import Kind
 from cluster.node.node import Node
-from cluster.node.owner_words import Answer, CopyShown
+from cluster.node.owner_commands import Answer, CopyShown
 from cluster.records.journal import ComplaintKept, KeygenSecond, WalletKept, read
 from cluster.roster.roster import digest
 

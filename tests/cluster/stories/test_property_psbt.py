@@ -21,8 +21,8 @@ from worlds.policed import PolicedWorld
 from worlds.psbt_mutations import Draft, Output, draft, random_mutations, structured_mutations
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.letters.codec import Letter, Mouth
-from cluster.letters.kinds import (
+from cluster.messages.codec import Letter, Mouth
+from cluster.messages.kinds import (
     MAX_PSBT_BYTES,
     NO_ID,
     Busy,
@@ -36,7 +36,7 @@ from cluster.letters.kinds import (
     Verdict,
 )
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.shelf import FAILED_WINDOW_MS
+from cluster.requests.request_store import FAILED_WINDOW_MS
 from cluster.requests.subject import Signed, Subject, describe
 from cluster.wallets.scheme import Signer
 from curve import Point

@@ -5,8 +5,8 @@ from __future__ import annotations
 from worlds.rescuing import POLICY, Rescue, RescueWorld
 from worlds.spends import RESCUE, sweep
 
-from cluster.letters.kinds import Kind
-from cluster.node.owner_words import QuarantineEnded
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import QuarantineEnded
 
 
 def story(*, heard: bool) -> str:

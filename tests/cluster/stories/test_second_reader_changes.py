@@ -12,8 +12,8 @@ from worlds.policed import kept_policy
 from worlds.wire import Envelope
 
 from assent.cli.commands import run
-from cluster.letters.codec import Mouth, encode, open_letter
-from cluster.letters.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
+from cluster.messages.codec import Mouth, encode, open_letter
+from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
 from cluster.process.party import opened, policies_in_force
 from cluster.records.journal import WalletKept
 from cluster.storage.datadir import DataDir

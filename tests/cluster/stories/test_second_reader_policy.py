@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from worlds.thief import ASKS, BUDGET, FRIEND, Thief
 
-from cluster.letters.kinds import Decision, Gone, PartialSignatures
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, ClockConfirmed
+from cluster.messages.kinds import Decision, Gone, PartialSignatures
+from cluster.node.owner_commands import Answer, ClockConfirmed
 from taproot import Payment
 
 MINUTE_MS = 60_000

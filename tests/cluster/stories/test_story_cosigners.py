@@ -14,8 +14,8 @@ from worlds.world import World
 
 from cluster.coordinator.held_requests import MAX_TOLD
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import Mouth, open_inner
-from cluster.letters.kinds import (
+from cluster.messages.codec import Mouth, open_inner
+from cluster.messages.kinds import (
     Cosigned,
     Decision,
     Kind,

@@ -16,10 +16,10 @@ from worlds.world import Crash, World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import KeygenView, SigningView
-from cluster.letters.codec import encode
-from cluster.letters.kinds import Kind
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Kind
 from cluster.node.node import Node
-from cluster.node.owner_words import Answer, CopyShown
+from cluster.node.owner_commands import Answer, CopyShown
 from cluster.records.journal import SignedKept, read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet

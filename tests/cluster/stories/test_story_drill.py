@@ -11,8 +11,8 @@ from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import DrillView
-from cluster.letters.codec import Letter, Mouth, open_letter, seal_letter
-from cluster.letters.drills import (
+from cluster.messages.codec import Letter, Mouth, open_letter, seal_letter
+from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -22,9 +22,9 @@ from cluster.letters.drills import (
     DrillRequest,
     DrillRound,
 )
-from cluster.letters.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedLetter
 from cluster.node.drills import MAX_LIVE
-from cluster.node.owner_words import Freeze
+from cluster.node.owner_commands import Freeze
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.journal import read
 from cluster.requests.drills import DRILL_LIFE_MS, challenge, copy_digest, drill_id, proves
@@ -211,7 +211,7 @@ def request(
 
 
 def ids(wallet: Wallet, signed: SignedLetter) -> dict[str, bytes]:
-    from cluster.letters.codec import open_inner
+    from cluster.messages.codec import open_inner
 
     return {
         "wallet_id": wallet.wallet_id,

@@ -10,8 +10,8 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
-from cluster.letters.codec import BadLetter, encode
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, encode
+from cluster.messages.kinds import (
     NO_ID,
     Busy,
     Decision,
@@ -31,7 +31,7 @@ from cluster.letters.kinds import (
     Verdict,
 )
 from cluster.node.node import Node
-from cluster.node.owner_words import Answer, CopyShown
+from cluster.node.owner_commands import Answer, CopyShown
 from cluster.records.journal import ComplaintKept, read
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest

@@ -12,8 +12,8 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import open_letter, seal_letter
-from cluster.letters.kinds import Gone, KeygenFault, Kind, PartialSignatures
+from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.kinds import Gone, KeygenFault, Kind, PartialSignatures
 from cluster.records.journal import ComplaintKept, read
 
 Trick = Callable[[World, Envelope], Iterable[Envelope]]

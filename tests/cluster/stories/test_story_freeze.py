@@ -11,11 +11,11 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import Mouth
-from cluster.letters.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
-from cluster.letters.kinds import Decision, Kind, SignedLetter
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
+from cluster.messages.codec import Mouth
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 from cluster.records.freezes import FreezeHeard
 from cluster.records.journal import read
 from cluster.wallets.wallet import Wallet

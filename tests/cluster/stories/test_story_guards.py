@@ -12,9 +12,9 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity, World
 
 from cluster.devices.client_views import KeygenView
-from cluster.letters.codec import Mouth, encode, open_letter, seal_letter
-from cluster.letters.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
+from cluster.node.owner_commands import Answer
 from cluster.node.vault import Vault
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject

@@ -11,8 +11,8 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision, Kind
-from cluster.node.owner_words import Answer, CopyShown, NothingToAnswer
+from cluster.messages.kinds import Decision, Kind
+from cluster.node.owner_commands import Answer, CopyShown, NothingToAnswer
 from cluster.records.journal import FinalKept, read
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet

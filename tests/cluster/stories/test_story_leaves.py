@@ -9,9 +9,9 @@ from worlds.spends import STRANGER
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.codec import encode
-from cluster.letters.kinds import Decision, Kind, Order, Verdict
-from cluster.node.owner_words import Answer, CopyShown, Freeze
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision, Kind, Order, Verdict
+from cluster.node.owner_commands import Answer, CopyShown, Freeze
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest

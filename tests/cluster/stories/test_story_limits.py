@@ -14,13 +14,13 @@ from worlds.world import ScriptedJudge, World
 from assent.cli.output import foreign
 from cluster.coordinator import plans as makings
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
-from cluster.letters.codec import Mouth, encode
-from cluster.letters.kinds import Decision, Hello, Kind
+from cluster.messages.codec import Mouth, encode
+from cluster.messages.kinds import Decision, Hello, Kind
 from cluster.node import plans, tickets
-from cluster.node.owner_words import Answer, NothingToAnswer
-from cluster.records.chain import Record
+from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import RequestKept
-from cluster.requests import shelf as requests
+from cluster.records.log import Record
+from cluster.requests import request_store as requests
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest

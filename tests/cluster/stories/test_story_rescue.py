@@ -7,9 +7,9 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.rescuing import HOUR_MS, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 
-from cluster.audit.letters import Letters
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Kind, NonceRequest, Propose, Request, SignedLetter, StatusQuery, Verdict
+from cluster.audit.messages import Letters
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Kind, NonceRequest, Propose, Request, SignedLetter, StatusQuery, Verdict
 from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 

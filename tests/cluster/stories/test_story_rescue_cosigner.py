@@ -11,8 +11,8 @@ from worlds.world import World
 
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import SignedLetter
-from cluster.node.owner_words import QuarantineEnded
+from cluster.messages.kinds import SignedLetter
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import joined_in, with_parts
 from cluster.wallets.wallet import Wallet

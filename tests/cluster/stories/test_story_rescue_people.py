@@ -8,9 +8,9 @@ from worlds.spends import RESCUE, STRANGER, payment
 
 from cluster.devices.person import Person
 from cluster.devices.person_book import PersonBook
-from cluster.letters.codec import Mouth
-from cluster.letters.kinds import Kind, PersonRelay, PersonSays
-from cluster.node.owner_words import ClockConfirmed
+from cluster.messages.codec import Mouth
+from cluster.messages.kinds import Kind, PersonRelay, PersonSays
+from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.subject import Subject
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet

@@ -32,11 +32,11 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Decision, Kind, SignedLetter
-from cluster.node.owner_words import Answer
-from cluster.records.chain import Record
+from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.node.owner_commands import Answer
 from cluster.records.heads import PeerDoubted
 from cluster.records.journal import ComplaintKept, read
+from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 
 pytestmark = pytest.mark.slow

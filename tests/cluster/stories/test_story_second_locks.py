@@ -8,8 +8,8 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import World
 
-from cluster.letters.codec import BadLetter, encode, open_letter, seal_letter
-from cluster.letters.kinds import (
+from cluster.messages.codec import BadLetter, encode, open_letter, seal_letter
+from cluster.messages.kinds import (
     Body,
     KeygenConsent,
     KeygenStart,

@@ -16,10 +16,10 @@ from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 
 from cluster.judge.judgement import Judgement, Words
-from cluster.letters.codec import Letter, open_inner
-from cluster.letters.kinds import Decision, Gone, Kind, Nonces, Order, SignedLetter, Verdict
 from cluster.machine.step import Now
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import Letter, open_inner
+from cluster.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedLetter, Verdict
+from cluster.node.owner_commands import Answer
 from cluster.node.vault import nonces_of
 from cluster.requests.subject import Subject
 from curve import tagged_hash

@@ -8,9 +8,9 @@ from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 from worlds.twins import unlike
 from worlds.world import Crash, ScriptedJudge
 
-from cluster.letters.codec import encode, header_of
-from cluster.letters.kinds import Kind, Propose
-from cluster.node.owner_words import Answer, ClockConfirmed
+from cluster.messages.codec import encode, header_of
+from cluster.messages.kinds import Kind, Propose
+from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.records.journal import RosterKept, note
 from cluster.records.swaps import SwapKept
 from cluster.storage.store import Store

@@ -9,7 +9,7 @@ from worlds.spends import STRANGER, payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.letters.kinds import Kind, Order, Verdict
+from cluster.messages.kinds import Kind, Order, Verdict
 from cluster.records.journal import ComplaintKept, read
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash

@@ -10,8 +10,8 @@ from worlds.spends import STRANGER, payment
 
 from cluster.devices.trial import Trial
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.letters.codec import open_letter
-from cluster.letters.kinds import NO_ID, Decision, Kind, Request
+from cluster.messages.codec import open_letter
+from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.node.trials import TRIAL_BUSY
 from cluster.requests.subject import read_once
 

@@ -12,8 +12,8 @@ from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds.socks import Proxy, proxy
 
 from cluster.transport import CoordinatorEndpoint, NodeEndpoint, listening_at
-from cluster.transport.dialer import LinkState
-from cluster.transport.meeting import MeetingDoor, MeetingLine
+from cluster.transport.connector import LinkState
+from cluster.transport.pairing import MeetingDoor, MeetingLine
 from cluster.transport.profile import TOR, is_onion, prepare_dialling
 
 SERVER, HOME = bytes([1]) * 32, bytes([2]) * 32

@@ -28,9 +28,9 @@ from cluster.transport import (
     listener,
     profile,
 )
+from cluster.transport.admission import MOST_UNKNOWN, Waiting, hang_up
 from cluster.transport.bucket import PeerBuckets
-from cluster.transport.dialer import LinkState
-from cluster.transport.doorkeeper import MOST_UNKNOWN, Waiting, hang_up
+from cluster.transport.connector import LinkState
 
 SERVER, HOME, PHONE, STRANGER = (bytes([n]) * 32 for n in (1, 2, 3, 4))
 ALLOWED = {public_of(HOME): "home", public_of(PHONE): "phone"}

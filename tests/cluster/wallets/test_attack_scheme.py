@@ -7,7 +7,7 @@ from signers.dkg_runs import Run
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.letters.kinds import Kind, Nonces
+from cluster.messages.kinds import Kind, Nonces
 from cluster.records.journal import ComplaintKept, read
 from cluster.wallets.charter import Charter, CharterMember
 from cluster.wallets.frost import FROST

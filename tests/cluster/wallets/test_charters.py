@@ -13,11 +13,11 @@ from worlds.world import World
 
 from cluster.devices.charter_text import Parts, Shape, Template
 from cluster.errors import UsageError
-from cluster.letters.codec import decode, encode
-from cluster.letters.keygen import KeygenCertificate
+from cluster.messages.codec import decode, encode
+from cluster.messages.keygen import KeygenCertificate
 from cluster.roster.roster import RosterError
 from cluster.wallets.charter import MAX_RECOVERY_BYTES, Charter, LeafPlan, Outsider, check_charter
-from cluster.wallets.charter_words import charter_lines, lock_words, participant_names
+from cluster.wallets.charter_summary import charter_lines, lock_words, participant_names
 from cluster.wallets.musig2 import main_key
 from cluster.wallets.outputs import public_wallet, quorums
 from cluster.wallets.scheme_table import SCHEMES

@@ -14,16 +14,16 @@ from worlds.world import World
 
 from cluster.errors import ConfigError
 from cluster.keys.seed import Secrets
-from cluster.letters.codec import encode
-from cluster.letters.kinds import KeygenFault, KeygenPropose, Kind
-from cluster.node.owner_words import Answer
+from cluster.messages.codec import encode
+from cluster.messages.kinds import KeygenFault, KeygenPropose, Kind
+from cluster.node.owner_commands import Answer
 from cluster.node.recovering import records_again
 from cluster.records.journal import WalletKept, read
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import RosterError, digest
 from cluster.wallets.backup import Backup, backup_of, every_wallet, in_order, qr_parts, read_backup
 from cluster.wallets.charter import Charter, LeafPlan, check_charter
-from cluster.wallets.charter_words import leaf_warnings
+from cluster.wallets.charter_summary import leaf_warnings
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys
 
 

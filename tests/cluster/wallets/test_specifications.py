@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.letters.codec import BadLetter, encode
+from cluster.messages.codec import BadLetter, encode
 from cluster.roster.roster import digest
 from cluster.wallets import scheme_table
 from cluster.wallets.backup import backup_of, qr_parts, read_backup

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import event, example, given
 from hypothesis import strategies as st
 from profiles import edits
-from profiles.house import decode
+from profiles.harness import decode
 from worlds.values import replace
 
 from cluster.settings.files import parse_settings, profile_of_text

@@ -10,7 +10,7 @@ from random import Random
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles.house import NOW_MS, PROFILE, profile
+from profiles.harness import NOW_MS, PROFILE, profile
 
 from assent.cli.policy.lint import read_profiles
 from policy.exposure.answers import Member, ask

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles.house import PROFILE, profile
+from profiles.harness import PROFILE, profile
 from worlds.repeats import ALL
 from worlds.values import replace
 

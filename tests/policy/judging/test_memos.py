@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from profiles.cases_base import OP_RETURN, data
-from profiles.house import FRIEND, HOUR_MS, NOW_MS, PROFILE, STRANGER, change, facts, output, profile, spend
+from profiles.harness import FRIEND, HOUR_MS, NOW_MS, PROFILE, STRANGER, change, facts, output, profile, spend
 
 from policy.comparing.diff import Direction, compare
 from policy.explaining.prose import explain_profile

@@ -6,7 +6,7 @@ import pytest
 from profiles.cases_actions import DIGEST, then
 from profiles.cases_base import deny
 from profiles.cases_grants import GRANT
-from profiles.house import (
+from profiles.harness import (
     HOUR_MS,
     NO,
     NOW_MS,

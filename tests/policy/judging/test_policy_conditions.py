@@ -15,7 +15,7 @@ from profiles.cases_conditions import (
     at,
     tier,
 )
-from profiles.house import (
+from profiles.harness import (
     FRIEND,
     NOW_MS,
     OURS,

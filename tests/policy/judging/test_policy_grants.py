@@ -8,7 +8,7 @@ from itertools import combinations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend, wallet
+from profiles.harness import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend, wallet
 from worlds.values import replace
 
 from cluster.settings.files import parse_settings

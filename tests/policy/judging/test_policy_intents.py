@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from profiles.house import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend
+from profiles.harness import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend
 from worlds.values import replace
 
 from cluster.settings.files import parse_settings

@@ -11,7 +11,7 @@ from profiles.cases_actions import then
 from profiles.cases_base import deny, head
 from profiles.cases_grants import GRANT, INTENT, used
 from profiles.cases_swaps import GOOD, LIMITS, SWAPS
-from profiles.house import (
+from profiles.harness import (
     HOUR_MS,
     NO,
     NOW_MS,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
-from profiles.house import STRANGER, booked, change, coin, facts, output, spend, wallet
+from profiles.harness import STRANGER, booked, change, coin, facts, output, spend, wallet
 from profiles.shipped import ENTERPRISE, PERSONAL, file_of, shipped
 from worlds.values import replace
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import event, given
 from hypothesis import strategies as st
 from profiles import edits
-from profiles.house import (
+from profiles.harness import (
     FRIEND,
     NO,
     NOW_MS,

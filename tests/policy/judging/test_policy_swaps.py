@@ -3,7 +3,7 @@
 import pytest
 from profiles.cases_grants import GRANT, INTENT
 from profiles.cases_swaps import ANYONE, GOOD, KEY, LIMITS, SWAPS, lockup, paying
-from profiles.house import (
+from profiles.harness import (
     NO,
     NOW_MS,
     ROLES,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from profiles.cases_base import Case
-from profiles.house import SPEND_ID, profile
+from profiles.harness import SPEND_ID, profile
 
 from policy.judging.judge import judge
 from policy.judging.registry import TAGS

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from profiles.house import facts, output, profile, spend
+from profiles.harness import facts, output, profile, spend
 
 from policy.budget.book import Book
 from policy.budget.bookings import Booking, Scope

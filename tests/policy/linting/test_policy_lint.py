@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from profiles.house import NOW_MS, PROFILE, profile, wallet
+from profiles.harness import NOW_MS, PROFILE, profile, wallet
 
 from assent.cli.policy.lint import read_profiles
 from policy.linting.profile import Known, Severity, lint

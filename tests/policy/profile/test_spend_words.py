@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from profiles.house import change, coin, output, spend
+from profiles.harness import change, coin, output, spend
 
 from policy.profile.spend_words import Earlier, Unusual, describe
 from taproot import OLDER_IS_TIME, Network, Spend

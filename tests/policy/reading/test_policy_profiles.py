@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from btclib_wallet.descriptors import checksum
 from profiles.cases_base import head
-from profiles.house import FRIEND, PROFILE, STRANGER, overlay, profile
+from profiles.harness import FRIEND, PROFILE, STRANGER, overlay, profile
 
 from cluster.settings.files import parse_settings, profile_of_text
 from policy.explaining.reference import reference

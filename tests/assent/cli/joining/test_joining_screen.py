@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import click
 import pytest
-from worlds.meetings import READY, fresh_invitation, meet, table, three
+from worlds.pairings import READY, fresh_invitation, meet, table, three
 
 from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep, kept
 from assent.cli.call import Call, PassphraseSource

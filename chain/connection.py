@@ -1,0 +1,210 @@
+"""One P2P connection to a Bitcoin node: the handshake, messages and timeouts."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TypeVar
+
+from btclib.exceptions import BTClibException, IncompleteMessageError
+from btclib.p2p import (
+    FeeFilter,
+    Message,
+    Payload,
+    Ping,
+    Pong,
+    ServiceFlags,
+    Verack,
+    Version,
+    magic_from_network,
+)
+
+from chain.connector import DIRECT, Dialer, join_address
+from chain.source import ChainFault
+from taproot import Network
+
+PORTS = {Network.MAINNET: 8333, Network.TESTNET4: 48333, Network.SIGNET: 38333, Network.REGTEST: 18444}
+
+Address = tuple[str, int]
+
+_HEADER_BYTES = 24
+_CONNECT_S = 5.0
+
+_SYNCING_FILTER_KVB = 9_000_000
+"""During its initial block download Bitcoin Core sends its highest `feefilter`, about 9,171 sat/vB."""
+
+_Answer = TypeVar("_Answer")
+
+
+class ConnectionLost(ChainFault):
+    """The connection was closed or timed out, so a new one to the same peer may work."""
+
+
+@contextmanager
+def believed(where: str) -> Iterator[None]:
+    """Turn any error in reading a peer's data into a ChainFault that names the peer."""
+    try:
+        yield
+    except (BTClibException, ValueError, OSError) as error:
+        text = " ".join(str(error).split())[:160]
+        raise ChainFault(text if text.startswith(where) else f"{where}: {text}") from None
+    except (LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
+        raise ChainFault(f"{where}: an answer that makes no sense") from None
+
+
+def place_of(text: str, network: Network) -> Address:
+    """Parse HOST or HOST:PORT (an IPv6 address in brackets); ValueError for anything else."""
+    host, colon, port = text.rpartition(":")
+    if not colon or text.endswith("]"):
+        host, port = text, str(PORTS[network])
+    host = host.removeprefix("[").removesuffix("]")
+    if not host or not port.isdecimal() or not 0 < int(port) < 65536:
+        raise ValueError("write HOST:PORT")
+    return host, int(port)
+
+
+class Line:
+    """A connection whose handshake is complete. It never reconnects: Bitcoin Core ignores a peer without one.
+
+    With `relay` the peer announces and serves unconfirmed transactions.
+    """
+
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        network: Network,
+        *,
+        relay: bool = False,
+        wait_s: float = 10.0,
+        dialer: Dialer = DIRECT,
+    ) -> None:
+        self.address, self.where = (host, port), join_address(host, port)
+        self.wait_s = dialer.timeout_s(host, wait_s)
+        self.fee_filter_kvb = 0
+        self._magic = magic_from_network(network.value)
+        self._buffer, self._needed = bytearray(), _HEADER_BYTES
+        try:
+            self._socket = dialer.connect(host, port, dialer.timeout_s(host, _CONNECT_S))
+        except OSError as error:
+            raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
+        try:
+            self._version = self._handshake(relay)
+        except ChainFault as fault:
+            self.close()
+            raise ChainFault(f"{fault} (is it a Bitcoin node on {network.value}?)") from None
+
+    def _handshake(self, relay: bool) -> Version:
+        # Without NODE_WITNESS btcd reads our transactions as ones without witnesses, and drops them.
+        ours = Version(
+            timestamp=int(time.time()),
+            nonce=secrets.randbits(64),
+            services=ServiceFlags.NODE_WITNESS,
+            user_agent=b"/assent/",
+            relay=relay,
+        )
+        theirs = self.ask(ours, "version", Version.parse)
+        self.say(Verack())
+        self.hear("verack")
+        return theirs
+
+    @property
+    def has_filters(self) -> bool:
+        """Whether the peer serves compact block filters (BIP 157)."""
+        return bool(self._version.services & ServiceFlags.NODE_COMPACT_FILTERS)
+
+    @property
+    def is_pruned(self) -> bool:
+        """Whether the peer serves recent blocks only (BIP 159)."""
+        services = self._version.services
+        return bool(services & ServiceFlags.NODE_NETWORK_LIMITED) and not services & ServiceFlags.NODE_NETWORK
+
+    @property
+    def claimed_height(self) -> int:
+        """The height that the peer gave in the handshake; nothing proves it."""
+        return self._version.start_height
+
+    @property
+    def takes_no_transactions(self) -> str:
+        """Why the peer would drop every transaction, or "" if it would not."""
+        if self._version.relay is False:
+            return f"{self.where} takes no transactions (relay=0, as with Bitcoin Core's blocksonly)"
+        if self.fee_filter_kvb >= _SYNCING_FILTER_KVB:
+            return f"{self.where} takes no transactions (it is still downloading the chain)"
+        return ""
+
+    def say(self, payload: Payload) -> None:
+        """Send one message."""
+        try:
+            self._socket.settimeout(self.wait_s)
+            self._socket.sendall(payload.to_message(self._magic).serialize())
+        except OSError as error:
+            raise self._lost(f"connection lost ({error.strerror or error})") from None
+
+    def poll(self, *commands: str, wait_s: float) -> Message | None:
+        """Return the next message with one of these commands, or None after the timeout. Others are skipped."""
+        end = time.monotonic() + wait_s
+        while (message := self._receive(end)) is not None:
+            with believed(self.where):
+                if message.command == "ping":
+                    self.say(Pong(Ping.parse(message.payload).nonce))
+                elif message.command == "feefilter":
+                    self.fee_filter_kvb = max(0, FeeFilter.parse(message.payload).feerate)
+            if message.command in commands:
+                return message
+        return None
+
+    def hear(self, *commands: str, wait_s: float | None = None) -> Message:
+        """Return the next message with one of these commands. A timeout closes the connection."""
+        message = self.poll(*commands, wait_s=self.wait_s if wait_s is None else wait_s)
+        if message is None:  # a late answer would be taken for the answer to the next request
+            raise self._lost("no answer in time")
+        return message
+
+    def ask(self, payload: Payload, command: str, parse: Callable[[bytes], _Answer]) -> _Answer:
+        """Send a request and parse its answer."""
+        self.say(payload)
+        message = self.hear(command)
+        with believed(self.where):
+            return parse(message.payload)
+
+    def _receive(self, end: float) -> Message | None:
+        """Read one message. After a timeout the part that has arrived stays in the buffer."""
+        while (left_s := end - time.monotonic()) > 0:
+            if len(self._buffer) == self._needed and (message := self._parse()) is not None:
+                return message
+            try:
+                self._socket.settimeout(left_s)
+                data = self._socket.recv(min(self._needed - len(self._buffer), 1 << 18))
+            except TimeoutError:
+                break
+            except OSError as error:
+                raise self._lost(f"connection lost ({error.strerror or error})") from None
+            if not data:
+                raise self._lost("it closed the connection")
+            self._buffer += data
+        return None
+
+    def _parse(self) -> Message | None:
+        with believed(self.where):
+            if not self._buffer.startswith(self._magic):
+                raise ValueError("a message of another network or protocol")
+            try:
+                message = Message.parse(
+                    bytes(self._buffer)
+                )  # refuses an oversized length from the header alone
+            except IncompleteMessageError as error:
+                self._needed += error.missing
+                return None
+        self._buffer, self._needed = bytearray(), _HEADER_BYTES
+        return message
+
+    def _lost(self, why: str) -> ConnectionLost:
+        self.close()
+        return ConnectionLost(f"{self.where}: {why}")
+
+    def close(self) -> None:
+        """Close the connection; harmless twice."""
+        self._socket.close()

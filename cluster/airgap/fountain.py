@@ -1,0 +1,87 @@
+"""The fountain code of multi-part UR (BCR-2024-001): which fragments a part mixes, and the way back."""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Iterator
+from functools import lru_cache, reduce
+from operator import add
+
+from cluster.airgap.limits import Mixed
+
+__all__ = ["mixed_in", "Equations"]
+
+_WORD = 2**64
+
+
+def mixed_in(*, seq_num: int, seq_len: int, checksum: int) -> tuple[int, ...]:
+    """The places of the fragments whose exclusive or is this part; the first parts are the fragments themselves."""
+    if seq_num <= seq_len:
+        return (seq_num - 1,)
+    draws = _xoshiro(struct.pack(">II", seq_num, checksum))
+    column = int(next(draws) * seq_len)
+    chance, alias = _degrees(seq_len)[column]
+    degree = 1 + (column if next(draws) < chance else alias)
+    left = list(range(seq_len))
+    return tuple(left.pop(int(next(draws) * len(left))) for _ in range(degree))
+
+
+class Equations:
+    """Parts as equations over GF(2), kept in echelon form: any that are independent and enough give the fragments."""
+
+    def __init__(self) -> None:
+        self._rows: dict[int, tuple[int, int]] = {}
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def add(self, places: tuple[int, ...], value: int) -> None:
+        """Take one part; Mixed when it contradicts the others."""
+        unknowns = sum(1 << place for place in places)
+        while row := self._rows.get(unknowns.bit_length() - 1):
+            unknowns, value = unknowns ^ row[0], value ^ row[1]
+        if unknowns:
+            self._rows[unknowns.bit_length() - 1] = (unknowns, value)
+        elif value:
+            raise Mixed
+
+    def solved(self) -> tuple[int, ...]:
+        """The fragments, once there are as many equations as fragments."""
+        fragments: list[int] = []
+        for place in range(len(self)):
+            unknowns, value = self._rows[place]
+            while unknowns := unknowns ^ (1 << unknowns.bit_length() - 1):
+                value ^= fragments[unknowns.bit_length() - 1]
+            fragments.append(value)
+        return tuple(fragments)
+
+
+def _xoshiro(seed: bytes) -> Iterator[float]:
+    """Xoshiro256**, as fractions of one."""
+    s0, s1, s2, s3 = struct.unpack(">4Q", hashlib.sha256(seed).digest())
+    while True:
+        # Rounding could reach 1, which is not a place in a list.
+        yield min(_rotated(s1 * 5 % _WORD, 7) * 9 % _WORD / _WORD, 1 - 2**-53)
+        s0, s1, s2, s3 = s0 ^ s1 ^ s3, s0 ^ s1 ^ s2, s0 ^ s2 ^ (s1 << 17) % _WORD, _rotated(s1 ^ s3, 45)
+
+
+def _rotated(word: int, bits: int) -> int:
+    return (word << bits | word >> 64 - bits) % _WORD
+
+
+@lru_cache(maxsize=4)
+def _degrees(count: int) -> tuple[tuple[float, int], ...]:
+    """The alias table that gives degree n the weight 1/n; all implementations must round in the same order."""
+    weights = [1 / degree for degree in range(1, count + 1)]
+    total = reduce(add, weights)  # `sum` rounds differently from Python 3.12 on
+    shares = [weight * count / total for weight in weights]
+    small = [at for at in reversed(range(count)) if shares[at] < 1]
+    large = [at for at in reversed(range(count)) if shares[at] >= 1]
+    table = [(1.0, 0)] * count
+    while small and large:
+        taker, giver = small.pop(), large.pop()
+        table[taker] = (shares[taker], giver)
+        shares[giver] += shares[taker] - 1
+        (small if shares[giver] < 1 else large).append(giver)
+    return tuple(table)

@@ -1,0 +1,138 @@
+"""Uniform Resources of type `bytes`: an endless series of QR codes, in which a later one replaces a missed one."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from dataclasses import dataclass
+from math import ceil
+
+from cluster.airgap import bytewords
+from cluster.airgap.fountain import Equations, mixed_in
+from cluster.airgap.limits import MAX_BYTES, MAX_FRAMES, Damaged, Mixed, TooLarge, TooManyFrames
+from cluster.airgap.qr import capacity
+from cluster.errors import UsageError
+
+__all__ = ["Writer", "Reader"]
+
+_FRAME = re.compile(r"UR:([A-Z0-9-]{1,40})/(?:([0-9]{1,10})-([0-9]{1,10})/)?([A-Z]+)")
+_NUMBER, _BYTES, _ARRAY = 0, 2, 4
+"""The major types of CBOR that a part has."""
+_AROUND_CHARS = 85
+"""More than a frame has besides its fragment: type, numbers, CBOR and checksum."""
+_MAX_READ = 5_000
+"""So many fragments another program's series may have; solving for them takes quadratic time."""
+
+
+class Writer:
+    """The frames of some data, in QR codes of one version; `count` of them are needed."""
+
+    def __init__(self, data: bytes, version: int = 27) -> None:
+        room = (capacity(version) - _AROUND_CHARS) // 2
+        if room < 1:
+            raise ValueError("a UR frame needs version 4 or more")
+        self._message = _head(_BYTES, len(data)) + data
+        self._checksum = zlib.crc32(self._message)
+        self.count = ceil(len(self._message) / room)
+        if self.count > MAX_FRAMES:
+            raise TooManyFrames
+
+    def frame(self, at: int) -> str:
+        """The frame at a place in the series, from 0 on."""
+        if self.count == 1:
+            return f"UR:BYTES/{bytewords.write(self._message)}"
+        each, value = ceil(len(self._message) / self.count), 0
+        for place in mixed_in(seq_num=at + 1, seq_len=self.count, checksum=self._checksum):
+            value ^= int.from_bytes(self._message[place * each : (place + 1) * each].ljust(each, b"\0"))
+        numbers = (_head(_NUMBER, one) for one in (at + 1, self.count, len(self._message), self._checksum))
+        part = b"".join((_head(_ARRAY, 5), *numbers, _head(_BYTES, each), value.to_bytes(each)))
+        return f"UR:BYTES/{at + 1}-{self.count}/{bytewords.write(part)}"
+
+
+@dataclass(frozen=True, slots=True)
+class _Shape:
+    """What all parts of a series say alike."""
+
+    seq_len: int = 0
+    message_len: int = 0
+    checksum: int = 0
+    fragment_len: int = 0
+
+
+class Reader:
+    """Gathers the frames of one series, in any order and however often."""
+
+    def __init__(self) -> None:
+        self._shape = _Shape()
+        self._equations = Equations()
+
+    @property
+    def have(self) -> int:
+        """How many frames brought something new."""
+        return len(self._equations)
+
+    @property
+    def needed(self) -> int:
+        """How many such frames make the whole."""
+        return self._shape.seq_len
+
+    def add(self, frame: str) -> None:
+        """Take one frame in capitals; one that is refused changes nothing."""
+        seq_num, shape, part = _parsed(frame)
+        if self.have and shape != self._shape:
+            raise Mixed
+        places = mixed_in(seq_num=seq_num, seq_len=shape.seq_len, checksum=shape.checksum)
+        self._equations.add(places, int.from_bytes(part))
+        self._shape = shape
+
+    def data(self) -> bytes:
+        """What the whole series holds."""
+        padded = b"".join(one.to_bytes(self._shape.fragment_len) for one in self._equations.solved())
+        message = padded[: self._shape.message_len]
+        if zlib.crc32(message) != self._shape.checksum:
+            raise Damaged("the UR series")
+        (size,), data = _heads(message, _BYTES)
+        if size != len(data):
+            raise Damaged("the UR series")
+        return data
+
+
+def _parsed(frame: str) -> tuple[int, _Shape, bytes]:
+    found = _FRAME.fullmatch(frame)
+    if found is None:
+        raise Damaged("a UR frame")
+    if found[1] != "BYTES":
+        raise UsageError(f"this is ur:{found[1].lower()}, not a bundle of Assent; is it the right code?")
+    body = bytewords.read(found[4])
+    if found[2] is None:
+        return 1, _Shape(1, len(body), zlib.crc32(body), len(body)), body
+    (items, seq_num, *numbers), part = _heads(body, _ARRAY, *[_NUMBER] * 4, _BYTES)
+    shape = _Shape(*numbers)
+    if shape.message_len > MAX_BYTES + 5 or shape.seq_len > _MAX_READ:
+        raise TooLarge
+    if (
+        (items, seq_num, shape.seq_len, shape.fragment_len) != (5, int(found[2]), int(found[3]), len(part))
+        or 0 in (seq_num, shape.seq_len, len(part))
+        or ceil(shape.message_len / len(part)) != shape.seq_len
+    ):
+        raise Damaged("a UR frame")
+    return seq_num, shape, part
+
+
+def _head(major: int, number: int) -> bytes:
+    if number < 24:
+        return bytes([major << 5 | number])
+    power = 0 if number < 2**8 else 1 if number < 2**16 else 2
+    return bytes([major << 5 | 24 + power]) + number.to_bytes(1 << power)
+
+
+def _heads(data: bytes, *majors: int) -> tuple[list[int], bytes]:
+    """The numbers in CBOR heads of these types, each of 32 bits at most, and what follows them."""
+    numbers = []
+    for major in majors:
+        if not data or data[0] >> 5 != major or (short := data[0] & 31) > 26:
+            raise Damaged("a UR frame")
+        size = 0 if short < 24 else 1 << short - 24
+        numbers.append(int.from_bytes(data[1 : 1 + size]) if size else short)
+        data = data[1 + size :]
+    return numbers, data

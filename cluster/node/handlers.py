@@ -1,0 +1,161 @@
+"""What a node is made of: its desks, and how records change them, as they are written and at a restart."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from cluster.judge.judgement import Judge
+from cluster.machine.complaints import Complaints
+from cluster.machine.courier import Courier
+from cluster.machine.rest import Rest
+from cluster.machine.restoring import sense_made_of
+from cluster.machine.step import Now
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Ear, Identity, Letter, Mouth
+from cluster.messages.kinds import Kind
+from cluster.node.chain import ChainDesk
+from cluster.node.drills import DrillDesk
+from cluster.node.freezes import FreezeDesk
+from cluster.node.keygen import KeygenDesk
+from cluster.node.policies import PolicyDesk
+from cluster.node.rebuilding import HoldingDesk
+from cluster.node.rescue_gate import RescueGate
+from cluster.node.reserving import ReserveDesk
+from cluster.node.signing import SigningDesk
+from cluster.node.swaps import SwapDesk
+from cluster.node.trials import TrialDesk
+from cluster.node.vault import Vault
+from cluster.peers.clocks import ClockDesk
+from cluster.peers.heads import HeadDesk
+from cluster.peers.heartbeats import BeatDesk
+from cluster.records.changes import ChangeListsProposed
+from cluster.records.clocks import ClockKept
+from cluster.records.heads import PeerHeads
+from cluster.records.journal import ComplaintKept, PolicyListsKept, SignedKept, read
+from cluster.records.log import NO_ANCHOR, Anchored, Head
+from cluster.records.log import Body as Entry
+from cluster.records.past import Chain
+from cluster.records.snapshots import SnapshotKept
+from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
+from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.roster.roster import Roster
+
+
+class _Desk(Protocol):
+    def receive(self, letter: Letter, turn: Turn) -> None: ...
+
+
+class Desks:
+    """The state of one node; `Node` adds the doors by which events come in."""
+
+    def __init__(
+        self,
+        *,
+        roster: Roster,
+        roster_digest: bytes,
+        identity: Identity,
+        boot_id: bytes,
+        vault: Vault,
+        judge: Judge,
+        records: Chain,
+        rescuers: Iterable[bytes] = (),
+        anchored: Anchored = NO_ANCHOR,
+    ) -> None:
+        """Read the records again, in order; raises ValueError when one of them makes no sense.
+
+        `rescuers` are members of the roster whom the owner lets gather a rescue, and nothing else.
+        """
+        self.roster = roster
+        self.me = identity.public
+        self._roster_digest = roster_digest
+        coordinators = [entry.identity for entry in roster.coordinators]
+        self._rescuers = frozenset(rescuers) - frozenset(coordinators)
+        self._coordinators = (*coordinators, *sorted(self._rescuers))
+        self._mouth = Mouth(identity, roster.cluster_id, boot_id)
+        # Heartbeats prove by their echoes that they are of now.
+        self._ear = Ear.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
+        self._vault = vault
+        self._judge = judge
+        self.keygen = KeygenDesk(roster, self.me, boot_id, vault)
+        self.beats = BeatDesk(roster, self.me, judge, self.keygen.wallets)
+        wallets, self._chain = self.keygen.wallets, records
+        self.heads = HeadDesk(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
+        self.signing = SigningDesk(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
+        self.chain = ChainDesk(judge, wallets, self.signing.tickets, roster.network)
+        self._trials = TrialDesk(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
+        self._swaps = SwapDesk(roster, judge, self.signing.tickets)
+        self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
+        self.policies = PolicyDesk(roster, self.me, judge, self.keygen.wallets)
+        self._clocks = ClockDesk(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.freezes = FreezeDesk(roster, self.me, judge, self.keygen.wallets)
+        self._holding = HoldingDesk(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
+        self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
+        self._reserving = ReserveDesk(self.signing, self.beats, self.policies.heard)
+        self.courier = Courier()
+        self._desks = self._by_kind()
+        self.complaints = Complaints(roster)
+        self.head = Head()
+        self._hello_at_ms: int | None = None
+        self._last: Now | None = None
+        self._rest = Rest()
+        self._read_again()
+
+    def _by_kind(self) -> dict[int, _Desk]:
+        return {
+            **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
+            **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
+            Kind.CLOCK_RELAY: self._clocks,
+            Kind.HEAD_RELAY: self.heads,
+            Kind.POLICY_RELAY: self.policies,
+            Kind.SWAPS_RELAY: self._swaps,
+            Kind.TRIAL_RELAY: self._trials,
+        }
+
+    def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
+        """Whether a start must read a record that is older than a snapshot."""
+        match entry:
+            case ClockKept() | ComplaintKept() | SnapshotKept() | ChainFactsKept():
+                return False
+            case ChainSeen() | SpentUnheard():
+                return self.chain.needs(entry)
+            case SwapKept() | SwapLocked():
+                return self._judge.swaps.needs(entry, wallet_id)
+            case PeerHeads():
+                return self.beats.needs(entry)
+            case PolicyListsKept(version=version):
+                return version == self.policies.profiles.kept[wallet_id].version
+            case ChangeListsProposed():
+                return self.policies.own.needs(entry)
+            case SignedKept() if self._judge.needs(entry, wallet_id):
+                return True
+            case _:
+                return self.signing.tickets.needs(entry)
+
+    def _read_again(self) -> None:
+        """Take the records of earlier runs into account, in order, and then what only the last of them settles."""
+        newest_ms = 0
+        for record, head in self._chain.standing():
+            with sense_made_of(record, head.height - 1):
+                entry = read(record)
+                self._apply(entry, record.wallet_id)
+                newest_ms = max(newest_ms, entry.at_ms)
+                self.heads.grow([record])
+                self.head = head
+        self.beats.settle()
+        self.policies.profiles.settle()
+        self.signing.tickets.settle(newest_ms)
+
+    def _apply(self, entry: Entry, wallet_id: bytes) -> None:
+        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        self.keygen.apply(entry, wallet_id)
+        self.signing.tickets.apply(entry, wallet_id)
+        if isinstance(entry, SignedKept):
+            self._judge.book(entry, wallet_id)
+        self._judge.apply(entry, wallet_id)
+        self.policies.apply(entry, wallet_id)
+        self.freezes.apply(entry, wallet_id)
+        self.beats.apply(entry)
+        self.heads.apply(entry)
+        self.drills.apply(entry, wallet_id)
+        self.chain.apply(entry)

@@ -1,0 +1,59 @@
+"""Puts an offline node together from its data directory, for one command: no loop, no socket, no clock."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from cluster.errors import ConfigError
+from cluster.keys.seed import Keys
+from cluster.node.vault import Vault
+from cluster.offline.judge import OfflineJudge
+from cluster.offline.round_trip import Premises
+from cluster.process.committing import Committing, anchoring
+from cluster.process.party import Party
+from cluster.process.serving import check_backend
+from cluster.process.serving_node import anchor_of, node_of
+from cluster.settings.files import profile_of_texts
+from cluster.storage.archive import Archive
+from cluster.storage.files import read_private, write_private
+from curve import blind
+
+
+@dataclass(frozen=True, slots=True)
+class _Files:
+    """A file for each pool."""
+
+    directory: Path
+
+    def read(self, wallet_id: bytes) -> bytes:
+        return read_private(self._file(wallet_id)) if self._file(wallet_id).exists() else b""
+
+    def write(self, wallet_id: bytes, data: bytes) -> None:
+        write_private(self._file(wallet_id), data)
+
+    def _file(self, wallet_id: bytes) -> Path:
+        return self.directory / f"pool-{wallet_id.hex()}.sealed"
+
+
+@contextmanager
+def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[Premises]:
+    """The node over its records; `rescuers` may bring it a rescue, and nothing else."""
+    if party.config.chain:
+        raise ConfigError(
+            f"{party.place.config_file}: `chain:` says that this node is online; take it out first"
+        )
+    check_backend()
+    blind(os.urandom(32))
+    anchor, vault = anchor_of(party, keys), Vault(keys.secrets, keys.sealing_key())
+    with closing(Archive(party.store)) as archive:
+        judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
+        node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
+        memory = Committing(party.store, lambda kinds: None, anchored=anchoring(anchor, node))
+        yield Premises(
+            node, vault, judge, archive, _Files(party.place.path), memory.append, partial(os.urandom, 32)
+        )

@@ -1,0 +1,152 @@
+"""`chain` in config.yaml: which Bitcoin nodes or servers tell of the chain; whatever is not understood is refused."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from chain.connector import is_onion, join_address
+from cluster.state_store.config import is_loopback, quoted
+from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
+
+__all__ = ["ChainPlace", "CorePlace", "ElectrumPlace", "NodePlace", "read_chain", "write_chain"]
+
+_HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
+_PIN = re.compile(r"[0-9a-fA-F]{64}")
+
+_HINT = "write HOST:PORT of a Bitcoin node that serves block filters, or a list of them (docs/howto/your-own-node.md)"
+_KINDS = {
+    "electrum": ("certificate",),
+    "core": ("cookie_file", "password_file"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class NodePlace:
+    """A Bitcoin node that serves block filters: HOST or HOST:PORT."""
+
+    where: str
+
+
+@dataclass(frozen=True, slots=True)
+class ElectrumPlace:
+    """An Electrum server; `certificate` is the SHA-256 of its certificate, where no authority vouches for it."""
+
+    host: str
+    port: int
+    secure: bool
+    certificate: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class CorePlace:
+    """Bitcoin Core's RPC, with its cookie file, or a private file that holds USER:PASSWORD."""
+
+    url: str
+    cookie_file: Path | None = None
+    password_file: Path | None = None
+
+
+ChainPlace = NodePlace | ElectrumPlace | CorePlace
+
+
+def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
+    """One, or a list of them that must agree; ProfileError says which line is wrong."""
+    return tuple(_place(one) for one in (tree.items if isinstance(tree, Sequence) else (tree,)))
+
+
+def write_chain(places: Iterable[ChainPlace]) -> list[str]:
+    """Return the lines of config.yaml that name these backends."""
+    lines = [f"  {'  ' if at else '- '}{line}" for place in places for at, line in enumerate(_written(place))]
+    return ["chain:", *lines] if lines else []
+
+
+def _written(place: ChainPlace) -> list[str]:
+    if isinstance(place, NodePlace):
+        return [f'"{quoted(place.where)}"']
+    fields: dict[str, object]
+    if isinstance(place, ElectrumPlace):
+        url = f"{'ssl' if place.secure else 'tcp'}://{join_address(place.host, place.port)}"
+        fields = {"kind": "electrum", "url": url, "certificate": place.certificate.hex()}
+    else:
+        fields = {
+            "kind": "core",
+            "url": place.url,
+            "cookie_file": place.cookie_file,
+            "password_file": place.password_file,
+        }
+    return [f'{key}: "{quoted(str(value))}"' for key, value in fields.items() if value]
+
+
+def _place(tree: Node) -> ChainPlace:
+    if isinstance(tree, Scalar | Sequence):
+        if not _HOST.fullmatch(need_text(tree, _HINT)):
+            raise ProfileError(tree.line, tree.path, _HINT)
+        return NodePlace(need_text(tree, _HINT))
+    fields = Fields(tree, ("kind", "url", *(key for words in _KINDS.values() for key in words)))
+    kind_at = fields.need("kind", "one of electrum, core")
+    kind = need_text(kind_at, "one of electrum, core")
+    if kind not in _KINDS:
+        raise ProfileError(kind_at.line, kind_at.path, "one of electrum, core")
+    for other, words in _KINDS.items():
+        for key in words:
+            if other != kind and (wrong := fields.get(key)) is not None:
+                raise ProfileError(wrong.line, wrong.path, f"is for `kind: {other}`; this is `kind: {kind}`")
+    return _electrum(fields) if kind == "electrum" else _core(fields)
+
+
+def _electrum(fields: Fields) -> ElectrumPlace:
+    hint = "write ssl://HOST:PORT or tcp://HOST:PORT"
+    secure, host, port = _url(fields, ("ssl", "tcp"), hint)
+    pin = fields.get("certificate")
+    shown = "" if pin is None else need_text(pin, "write the SHA-256 of its certificate").replace(":", "")
+    if pin is not None and not (_PIN.fullmatch(shown) and secure == "ssl"):
+        raise ProfileError(pin.line, pin.path, "64 hex digits, for an ssl:// address")
+    return ElectrumPlace(host, port, secure == "ssl", bytes.fromhex(shown))
+
+
+def _core(fields: Fields) -> CorePlace:
+    hint = "write http://127.0.0.1:8332, or https:// and another machine"
+    scheme, host, port = _url(fields, ("http", "https"), hint)
+    if (
+        scheme == "http" and not is_loopback(host) and not is_onion(host)
+    ):  # Tor encrypts up to an onion service
+        at = fields.need("url", hint)
+        raise ProfileError(
+            at.line, at.path, "is not this machine, and its password would travel for all to read"
+        )
+    files = [_file(fields, key) for key in ("cookie_file", "password_file")]
+    if (files[0] is None) == (files[1] is None):
+        at = fields.need("url", hint)
+        raise ProfileError(at.line, at.path, "name its cookie_file, or a password_file with USER:PASSWORD")
+    return CorePlace(f"{scheme}://{join_address(host, port)}", *files)
+
+
+def _url(fields: Fields, schemes: tuple[str, ...], hint: str) -> tuple[str, str, int]:
+    at = fields.need("url", hint)
+    text = need_text(at, hint)
+    try:
+        parts = urlsplit(text)
+        host, port = parts.hostname, parts.port
+    except ValueError:
+        host, port = None, None
+    plain = text.isascii() and text.isprintable() and " " not in text
+    more = (
+        not host or parts.username or parts.password or parts.path.strip("/") or parts.query or parts.fragment
+    )
+    if not plain or more or not port or not host or parts.scheme not in schemes:
+        raise ProfileError(at.line, at.path, hint)
+    return parts.scheme, host, port
+
+
+def _file(fields: Fields, key: str) -> Path | None:
+    at = fields.get(key)
+    if at is None:
+        return None
+    path = Path(need_text(at, "write a path"))
+    if not path.is_absolute():
+        raise ProfileError(at.line, at.path, "is not an absolute path: write it from / on")
+    return path

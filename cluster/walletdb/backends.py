@@ -1,0 +1,100 @@
+"""Connects to the chain backends that config.yaml names, or to public Bitcoin nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from sqlite3 import DatabaseError
+
+from chain.agreeing import Agreeing
+from chain.connection import Address, place_of
+from chain.connector import Dialer
+from chain.discovery import PublicPeers
+from chain.nodes import Nodes
+from chain.seeds import SEEDS
+from chain.source import SILENT, ChainFault, Reporter, Source
+from cluster.errors import ConfigError, StateError
+from cluster.storage.files import create_private, read_private
+from cluster.walletdb.backend_config import ChainPlace, CorePlace, ElectrumPlace, NodePlace
+from taproot import Network
+
+_Connect = Callable[[Path], Source]
+
+
+def reach(
+    headers: Path,
+    network_name: str,
+    places: Sequence[ChainPlace],
+    socks: str = "",
+    reporter: Reporter = SILENT,
+) -> Source:
+    """Connect to these backends, which must agree with each other; ChainFault if one cannot be reached."""
+    network, dialer = Network(network_name), Dialer(socks)
+    connects: list[_Connect] = []
+    if nodes := nodes_of(
+        headers.parent, network, places, dialer
+    ):  # one source, as they compare their filters
+        connects.append(lambda file: Nodes(file, network, nodes, dialer, reporter))
+    for place in places:
+        if isinstance(place, ElectrumPlace):
+            connects.append(partial(_electrum, network, place, dialer, reporter))
+        elif isinstance(place, CorePlace):
+            connects.append(partial(_core, network, place, dialer, reporter))
+    sources: list[Source] = []
+    try:
+        for number, connect in enumerate(connects):
+            file = headers.with_stem(f"{headers.stem}-{number + 1}") if number else headers
+            create_private(file)
+            sources.append(_opened(file, connect))
+    except BaseException:
+        for source in sources:
+            source.close()
+        raise
+    return sources[0] if len(sources) == 1 else Agreeing(sources)
+
+
+def _opened(file: Path, connect: _Connect) -> Source:
+    try:
+        return connect(file)
+    except DatabaseError as error:
+        raise StateError(f"{file}: {error}; delete it, and it is fetched again") from None
+
+
+def nodes_of(
+    folder: Path, network: Network, places: Sequence[ChainPlace], dialer: Dialer
+) -> Sequence[Address] | PublicPeers:
+    """Return the P2P nodes among these backends; if none is named, public ones, which are remembered in `folder`."""
+    if places:
+        try:
+            return [place_of(place.where, network) for place in places if isinstance(place, NodePlace)]
+        except ValueError as error:
+            raise ConfigError(f"config.yaml, chain: {error}") from None
+    if not SEEDS[network]:
+        raise ChainFault("no chain backend is set: run `assent chain use HOST:PORT`, or `assent regtest`")
+    file = folder / "peers.sqlite3"
+    create_private(file)
+    return PublicPeers(file, network, dialer)
+
+
+def _electrum(
+    network: Network, place: ElectrumPlace, dialer: Dialer, reporter: Reporter, file: Path
+) -> Source:
+    from chain.electrum import Electrum
+    from chain.wire import TextLine
+
+    line = TextLine(place.host, place.port, secure=place.secure, pinned=place.certificate, dialer=dialer)
+    return Electrum(file, network, line, reporter)
+
+
+def _core(network: Network, place: CorePlace, dialer: Dialer, reporter: Reporter, file: Path) -> Source:
+    from chain.core import Core, Login
+
+    login = Login(cookie=place.cookie_file)
+    if place.password_file is not None:
+        text = read_private(place.password_file, max_bytes=1024).decode("utf-8", errors="replace")
+        user, colon, password = text.strip().partition(":")
+        if not colon:
+            raise ConfigError(f"{place.password_file}: write USER:PASSWORD into it")
+        login = Login(user=user, password=password)
+    return Core(file, network, place.url, login, dialer, reporter)

@@ -1,0 +1,113 @@
+"""What an unlocked terminal may do, until when, and what wants the passphrase each time."""
+
+from __future__ import annotations
+
+import os
+
+import msgspec
+import pytest
+
+from cluster.admin.proofs import proof_of
+from cluster.admin.sessions import LONGEST_MS, MAY, Sessions, token_digest
+from cluster.errors import AuthenticationError, UsageError
+from cluster.keys.seed import IdentityKey
+from cluster.machine.step import Now
+from cluster.messages.codec import SIGNATURE_DOMAIN, verify_signature
+from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
+
+MINUTE = 60_000
+OWNER, CLIENT = IdentityKey(bytes(32)), IdentityKey(bytes([1]) * 32)
+
+
+def at(minutes: float, apart_ms: int = 0) -> Now:
+    return Now(int(minutes * MINUTE) + apart_ms, int(minutes * MINUTE))
+
+
+def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = OWNER) -> bytes:
+    token = os.urandom(32)
+    challenge = node.handle({"do": "session-challenge"}, at(0), os.urandom(32))["challenge"]
+    request = {
+        "do": "unlock",
+        "digest": token_digest(token).hex(),
+        "life_ms": life_ms,
+        "challenge": challenge,
+    }
+    node.handle(proof_of(request, owner.sign), at(0), b"")
+    return token
+
+
+def letter(kind: Kind, sender: bytes = CLIENT.public, expires_at_ms: int = 1) -> bytes:
+    ids = dict.fromkeys(("cluster_id", "wallet_id", "request_id", "session_id", "addressee"), NO_ID)
+    header = Header(
+        version=PROTOCOL_VERSION,
+        kind=kind,
+        sender=sender,
+        boot_id=bytes(16),
+        sequence=1,
+        expires_at_ms=expires_at_ms,
+        **ids,
+    )
+    return msgspec.msgpack.encode([header, []])
+
+
+def says(node: Sessions, token: bytes, message: bytes, now: Now) -> bytes:
+    request = {"do": "client-says", "token": token.hex(), "message": message.hex()}
+    return bytes.fromhex(str(node.handle(request, now, b"")["signature"]))
+
+
+@pytest.fixture
+def node() -> Sessions:
+    return Sessions(OWNER.public, CLIENT, b"line")
+
+
+def test_it_asks_for_payments_until_its_time_is_over(node):
+    token, exact = unlock(node), letter(Kind.REQUEST)
+    assert verify_signature(CLIENT.public, exact, says(node, token, SIGNATURE_DOMAIN + exact, at(14.9)))
+    assert node.handle({"do": "client-line", "token": token.hex()}, at(1), b"")["secret"] == b"line".hex()
+    with pytest.raises(AuthenticationError, match="locked"):
+        says(node, token, SIGNATURE_DOMAIN + exact, at(15))
+
+
+def test_a_lock_a_restart_and_a_sleep_end_it(node):
+    exact = SIGNATURE_DOMAIN + letter(Kind.REQUEST)
+    token = unlock(node)
+    with pytest.raises(AuthenticationError, match="locked"):
+        says(node, token, exact, at(1, apart_ms=6_000))
+    token = unlock(node)
+    with pytest.raises(AuthenticationError, match="locked"):
+        says(Sessions(OWNER.public, CLIENT, b"line"), token, exact, at(1))
+    node.handle({"do": "lock"}, at(1), b"")
+    with pytest.raises(AuthenticationError, match="locked"):
+        says(node, token, exact, at(1))
+
+
+def test_nothing_else_is_signed(node):
+    """No new wallet, no drill, no intent, no owner's proof, and nothing that only begins like a letter."""
+    token = unlock(node)
+    for kind in set(Kind) - MAY:
+        with pytest.raises(AuthenticationError, match="each time"):
+            says(node, token, SIGNATURE_DOMAIN + letter(kind), at(1))
+    exact = letter(Kind.REQUEST)
+    for message in (exact, b"", b"assent/owner/v1\x00{}", SIGNATURE_DOMAIN, b"x" + SIGNATURE_DOMAIN + exact):
+        with pytest.raises(AuthenticationError, match="each time"):
+            says(node, token, message, at(1))
+    with pytest.raises(AuthenticationError, match="each time"):
+        says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, OWNER.public), at(1))
+
+
+def test_no_letter_counts_long_after_the_terminal_is_locked(node):
+    token, day = unlock(node), 24 * 60 * MINUTE
+    assert says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, expires_at_ms=day + MINUTE), at(1))
+    with pytest.raises(AuthenticationError, match="each time"):
+        says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, expires_at_ms=day + MINUTE + 1), at(1))
+
+
+def test_only_the_owner_unlocks_and_for_an_hour_at_most(node):
+    with pytest.raises(AuthenticationError, match="not this node's owner's"):
+        unlock(node, owner=CLIENT)
+    for life_ms in (0, -1, LONGEST_MS + 1):
+        with pytest.raises(UsageError, match="an hour at most"):
+            unlock(node, life_ms=life_ms)
+    for token in (os.urandom(32), b""):
+        with pytest.raises(AuthenticationError, match="locked"):
+            says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST), at(0))

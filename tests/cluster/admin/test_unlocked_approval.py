@@ -1,0 +1,149 @@
+"""The owner's yes from an unlocked terminal: where a tier takes one, and nowhere else."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+from msgspec import to_builtins
+from worlds.policed import FRIENDS, PolicedWorld
+from worlds.spends import STRANGER, payment
+from worlds.world import TestIdentity
+
+from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.sessions import Sessions, token_digest
+from cluster.devices.client_views import SigningView
+from cluster.errors import AuthenticationError
+from cluster.machine.step import Now
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision
+from cluster.node.owner_commands import Answer
+from cluster.records.journal import UnlockedAnswerKept, read
+from cluster.roster.roster import digest
+from cluster.wallets.wallet import Wallet
+
+LIFE_MS = 15 * 60_000
+SMALL = FRIENDS.replace(
+    "when: {pays_only: [friends, own]}\n    then: approve",
+    "when: {pays_only: [friends, own], sent_up_to: 50_000sat}\n    then: ask\n    unlocked: true\n"
+    "  - name: larger\n    when: {pays_only: [friends, own]}\n    then: ask",
+)
+
+
+class Desk:
+    """The first node's desk, and its owner at a terminal that is unlocked."""
+
+    def __init__(self, world: PolicedWorld) -> None:
+        self.world, self.owner, self.token = world, TestIdentity("node0"), os.urandom(32)
+        self.sessions = Sessions(self.owner.public)
+        self.desk = NodeDesk(world.node("node0"), b"", world.watch.judges["node0"], sessions=self.sessions)
+        challenge = self.sessions.handle({"do": "session-challenge"}, world.now, world.entropy())["challenge"]
+        asked = {
+            "do": "unlock",
+            "digest": token_digest(self.token).hex(),
+            "life_ms": LIFE_MS,
+            "challenge": challenge,
+        }
+        self.sessions.handle(proof_of(asked, self.owner.sign), world.now, b"")
+
+    def say(self, do: str, **more: object) -> object:
+        """Ask with no more than the token."""
+        request = {"do": do, "token": self.token.hex(), **more}
+        facts, step = self.desk.handle(request, self.world.now, self.world.entropy())
+        if step is not None:
+            self.world.perform("node0", step)
+        return to_builtins(facts)
+
+    def yes(self, subject: bytes) -> object:
+        return self.say("answer", id=subject.hex(), yes=True)
+
+
+@pytest.fixture
+def world() -> PolicedWorld:
+    return PolicedWorld(SMALL)
+
+
+def asked(world: PolicedWorld, wallet: Wallet, sats: int, label: str = "coin") -> SigningView:
+    view = world.request(wallet, payment(wallet, script=STRANGER, amount_sats=sats, label=label))
+    assert world.run(
+        lambda: all(world.node(name).ticket(view.subject.request_id) for name in world.node_names)
+    )
+    return view
+
+
+def decision(world: PolicedWorld, view: SigningView) -> Decision:
+    ticket = world.node("node0").ticket(view.subject.request_id)
+    assert ticket is not None
+    return ticket.judgement.decision
+
+
+def test_a_small_payment_is_signed_by_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
+    wallet = world.make_wallet()
+    desk, view = Desk(world), asked(world, wallet, 40_000)
+    desk.yes(view.subject.request_id)
+    assert decision(world, view) is Decision.APPROVE
+    kept = [read(record) for record in world.seats["node0"].disk if record.kind == "unlocked-answer"]
+    assert [type(one) for one in kept] == [UnlockedAnswerKept]
+    world.restart("node0")
+    world.answer("node1", Answer(view.subject.request_id, True))
+    assert world.run(lambda: view.final is not None), "the yes outlasts a restart"
+
+
+def test_a_larger_payment_wants_the_passphrase(world: PolicedWorld) -> None:
+    wallet = world.make_wallet()
+    desk, view = Desk(world), asked(world, wallet, 50_001)
+    with pytest.raises(AuthenticationError, match="each time"):
+        desk.yes(view.subject.request_id)
+    assert decision(world, view) is Decision.ASK
+
+
+def test_a_stricter_policy_asks_again_after_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
+    wallet = world.make_wallet()
+    desk, view = Desk(world), asked(world, wallet, 40_000)
+    desk.yes(view.subject.request_id)
+    assert decision(world, view) is Decision.APPROVE
+    world.propose_policy("node0", SMALL.replace("    unlocked: true\n", ""))
+    world.run(ms=1_000)
+    assert decision(world, view) is Decision.ASK
+    with pytest.raises(AuthenticationError, match="each time"):
+        desk.yes(view.subject.request_id)
+    world.answer("node0", Answer(view.subject.request_id, True))
+    assert decision(world, view) is Decision.APPROVE
+
+
+def test_nothing_else_of_the_owners_goes_by_a_token(world: PolicedWorld) -> None:
+    charter = world.charter()
+    world.propose(charter)
+    subject = digest(encode(charter))
+    assert world.run(lambda: all(world.node(name).plan(subject) for name in world.node_names))
+    desk = Desk(world)
+    with pytest.raises(AuthenticationError, match="each time"):
+        desk.yes(subject)
+    for do, more in {
+        "confirm-clock": {},
+        "thaw": {"wallet": "savings"},
+        "give-grant": {"grant": "00", "signature": "00"},
+        "set-policy": {"text": SMALL, "base": "", "wallet": ""},
+        "end-quarantine": {"peer": ""},
+    }.items():
+        with pytest.raises(AuthenticationError):
+            desk.say(do, **more)
+
+
+def test_a_lock_the_time_and_a_restart_end_it(world: PolicedWorld) -> None:
+    wallet = world.make_wallet()
+    view = asked(world, wallet, 40_000)
+    late, locked, restarted = Desk(world), Desk(world), Desk(world)
+    locked.sessions.handle({"do": "lock"}, world.now, b"")
+    restarted.token = os.urandom(32)
+    for desk in (locked, restarted):
+        with pytest.raises(AuthenticationError, match="locked"):
+            desk.yes(view.subject.request_id)
+    request = {"do": "answer", "id": view.subject.request_id.hex(), "yes": True, "token": late.token.hex()}
+    after = Now(world.now.wall_ms + LIFE_MS, world.now.monotonic_ms + LIFE_MS)
+    with pytest.raises(AuthenticationError, match="locked"):
+        late.desk.handle(request, after, world.entropy())
+    fresh = NodeDesk(world.node("node0"), b"", world.watch.judges["node0"])
+    with pytest.raises(AuthenticationError, match="locked"):
+        fresh.handle(request, world.now, world.entropy())
+    assert decision(world, view) is Decision.ASK

@@ -1,0 +1,62 @@
+from __future__ import annotations
+
+import os
+
+import pytest
+from websockets.exceptions import ConnectionClosed
+from worlds.pairings import fresh_invitation, meet, seat, table, three
+from worlds.phones import dial
+
+from cluster.gateway.pairing import TableTalk
+from cluster.gateway.server import DoorServer
+from cluster.joining.gateway import NOT_KNOWN, TableSeal
+from cluster.joining.participant import read_heard
+
+
+def code_after(line, said: bytes | str) -> int:
+    line.send(said)
+    with pytest.raises(ConnectionClosed) as closed:
+        line.recv(timeout=10)
+    assert closed.value.rcvd is not None
+    return closed.value.rcvd.code
+
+
+def test_a_phone_sits_with_ordinary_devices() -> None:
+    invitation = fresh_invitation()
+    home, offline, phone = three(invitation)
+    at = table(invitation, home)
+    seal = TableSeal(invitation.secret)
+    talk = TableTalk(invitation.secret, lambda message: at.hear(message, 0))
+    with DoorServer("127.0.0.1", 0, talks={"/table": talk}) as door, dial(door.port, "/table") as line:
+
+        def ask(message: bytes) -> bytes:
+            line.send(seal.question(message, os.urandom(24)))
+            answer = seal.read_answer(line.recv(timeout=10))
+            assert answer is not None
+            return answer
+
+        assert read_heard(ask(b"")).wanted == 3
+        for _ in range(4):
+            meet(at, home, offline, rounds=1)
+            phone.hear(ask(phone.say()))
+        assert phone.words is not None
+        assert phone.words.common == home.words.common == offline.words.common
+
+
+def test_without_the_invitation_nobody_is_heard() -> None:
+    heard: list[bytes] = []
+    talk = TableTalk(b"s" * 16, lambda message: heard.append(message) or b"")
+    sealed = TableSeal(b"t" * 16).question(b"hello", os.urandom(24))
+    own = TableSeal(b"s" * 16).answer(b"hello", os.urandom(24))
+    with DoorServer("127.0.0.1", 0, talks={"/table": talk}) as door:
+        for said in (sealed, own, b"", b"x" * 100, "text"):
+            with dial(door.port, "/table") as line:
+                assert code_after(line, said) == NOT_KNOWN
+        with dial(door.port, "/table") as line:
+            assert code_after(line, bytes(70_000)) == 1009
+    assert heard == []
+
+
+def test_a_seat_says_less_than_a_stranger_may() -> None:
+    invitation = fresh_invitation()
+    assert len(seat(invitation, "phone").say()) < 8 * 1024

@@ -1,0 +1,98 @@
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.errors import ConfigError
+from cluster.process.config import Config, read_config, write_config
+from cluster.process.gateway_config import APP, DoorConfig, check_page
+from cluster.storage.datadir import DataDir
+
+HEAD = "version: 1\nrole: coordinator\nname: home-coordinator\nnetwork: regtest\n"
+
+
+def loaded(folder: Path, text: str) -> Config:
+    place = DataDir(folder, "regtest")
+    place.path.mkdir(mode=0o700)
+    place.config_file.write_text(text)
+    place.config_file.chmod(0o600)
+    return read_config(place)
+
+
+@pytest.mark.parametrize(
+    "door",
+    [
+        DoorConfig(),
+        DoorConfig(serves_page=True),
+        DoorConfig(
+            listen="0.0.0.0:7712",
+            address="home.example:443",
+            certificate=Path("/etc/assent/a.pem"),
+            key=Path("/etc/assent/a.key"),
+            page="https://wallet.example/ours/",
+            origins=("https://other.example:8443",),
+            push_services=("https://push.example",),
+        ),
+    ],
+)
+def test_what_is_written_is_read(tmp_path: Path, door: DoorConfig) -> None:
+    tell = ("/usr/bin/notify", 'so "quoted" \\ it', "$(stays text)")
+    config = Config("coordinator", "home-coordinator", "regtest", door=door, tell=tell)
+    assert loaded(tmp_path, write_config(config).decode()) == config
+
+
+def test_who_may_dial_follows_from_the_page() -> None:
+    assert DoorConfig().allowed == ()
+    assert DoorConfig(page="https://wallet.example/ours/").allowed == ("https://wallet.example", *APP)
+    assert DoorConfig(serves_page=True).allowed == ("http://localhost:7712", *APP)
+    assert DoorConfig(serves_page=True, address="home.example:443").page_url == "https://home.example:443/"
+
+
+@pytest.mark.parametrize(
+    ("section", "said"),
+    [
+        ("door: 7712", "config.yaml:5: door"),
+        ("door:\n  lissten: 127.0.0.1:7712", "did you mean `listen`"),
+        ("door:\n  listen: 0.0.0.0:7712", "loopback alone"),
+        ("door:\n  listen: home.example:7712", "no place to listen at"),
+        ("door:\n  listen: 127.0.0.1:99999", "no place to listen at"),
+        ("door:\n  certificate: /etc/a.pem", "go together"),
+        ("door:\n  certificate: a.pem\n  key: a.key", "not an absolute path"),
+        ("door:\n  page: http://wallet.example/", "no address of a page"),
+        ("door:\n  page: https://wallet.example/#x", "no address of a page"),
+        ("door:\n  page: javascript:alert(1)", "no address of a page"),
+        ("door:\n  address: https://home.example", "door.address"),
+        ("tell: echo hello", "tell"),
+        ("door:\n  origins: [wallet.example]", "no address of a page"),
+    ],
+)
+def test_what_is_wrong_is_named_with_its_line(tmp_path: Path, section: str, said: str) -> None:
+    with pytest.raises(ConfigError) as wrong:
+        loaded(tmp_path, f"{HEAD}{section}\n")
+    assert said in str(wrong.value)
+    assert "config.yaml" in str(wrong.value)
+
+
+def test_only_a_coordinator_has_one(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="is for a coordinator"):
+        loaded(tmp_path, f"{HEAD.replace('role: coordinator', 'role: node')}door:\n  page: true\n")
+
+
+def test_a_page_on_this_machine_needs_no_certificate() -> None:
+    assert check_page("http://localhost:8080/") == "http://localhost:8080/"
+
+
+def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path) -> None:
+    text = (Path(__file__).resolve().parents[3] / "configs/settings/coordinator.yaml").read_text()
+    text = text.replace("network: signet", "network: regtest").replace("  # certificate:", "  certificate:")
+    config = loaded(tmp_path, text.replace("  # key:", "  key:"))
+    assert config.tell[-1] == "https://ntfy.example/our-wallet"
+    assert config.door == DoorConfig(
+        address="home.example:443",
+        certificate=Path("/etc/assent/home.pem"),
+        key=Path("/etc/assent/home.key"),
+        page="https://wallet.example/",
+        origins=("https://other.example",),
+        push_services=("https://push.example",),
+    )

@@ -1,0 +1,57 @@
+"""Labels that people bring redirect no payment, thaw no coin and end no command."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from coincurve import PublicKey
+
+from cluster.walletdb.database import Book
+from cluster.walletdb.labels import Labels
+from taproot import Network, PublicWallet
+
+WALLET = PublicWallet.of_key(Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32))
+COIN = f"{'ab' * 32}:0"
+
+
+@pytest.fixture
+def labels(tmp_path: Path) -> Iterator[Labels]:
+    book = Book(tmp_path / "coins.sqlite3", WALLET)
+    yield Labels(book)
+    book.close()
+
+
+def test_a_named_address_keeps_its_name(labels: Labels) -> None:
+    labels.put("addr", "real", "bob")
+    brought = [
+        {"type": "addr", "ref": "real", "label": "old"},
+        {"type": "addr", "ref": "evil", "label": "bob"},
+    ]
+    assert labels.take(map(json.dumps, brought)) == (1, 1)
+    assert sorted(labels.addresses_named("bob")) == ["evil", "real"], "two of a name: nobody is paid by it"
+
+
+def test_a_name_thaws_no_coin_and_a_frozen_one_keeps_its_name(labels: Labels) -> None:
+    labels.put("output", COIN, "dusty")
+    labels.put("output", COIN, "", spendable=False)
+    assert labels.of("output") == {COIN: "dusty"}
+    labels.put("output", COIN, "dustier")
+    labels.put("output", COIN, "")
+    assert labels.frozen() == {COIN}
+    labels.put("output", COIN, "", spendable=True)
+    assert labels.frozen() == set()
+
+
+def test_what_is_no_text_is_left_out(labels: Labels) -> None:
+    lines = [
+        '{"type": "tx", "ref": "a", "label": "\\ud800"}',
+        '{"type": "tx", "ref": "\\udfff"}',
+        "{",
+        "[]",
+        "7",
+    ]
+    assert labels.take([*lines, '{"type": "tx", "ref": "b", "label": "good"}']) == (1, 5)
+    assert labels.of("tx") == {"b": "good"}

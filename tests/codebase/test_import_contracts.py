@@ -1,0 +1,85 @@
+"""The import contracts bite: each is broken once, in a copy of the house."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).resolve().parents[2]
+PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
+
+# One import for each contract, each in a file of its own.
+FORBIDDEN = {
+    "Imports go down only, and taproot, frost and musig2 never meet": ("frost", "import taproot"),
+    "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),
+    "policy uses taproot's front door and plain values only": ("policy/verdict", "import taproot.stranger"),
+    "Only the edge of cluster touches the world": ("cluster/messages/codec", "import socket"),
+    "Only taproot and chain know the Bitcoin libraries": ("assent/cli/call", "import wallycore"),
+    "Only curve knows libsecp256k1": ("taproot", "import coincurve"),
+    "The rooms of cluster": ("cluster/records/log", "import cluster.machine.turn"),
+    "The coordinator and the devices use nothing of a node, by no way": (
+        "cluster/coordinator/jobs",
+        "import cluster.judge.judgement",
+    ),
+    "The coordinator, the devices and the audit never ask for a seed": (
+        "cluster/audit/ends",
+        "import cluster.keys.seed",
+    ),
+    "No room and no file is in a circle": ("cluster/node/vault", "import cluster.node.node"),
+    "A node uses nothing of the coordinator, nor of the devices": (
+        "cluster/node/signing",
+        "import cluster.devices.client",
+    ),
+    "The rooms of policy": ("policy/budget/clock", "import policy.judging.facts"),
+}
+
+
+@pytest.fixture
+def house(tmp_path: Path) -> Path:
+    """A copy of the packages and their contracts."""
+    place = tmp_path
+    for package in PACKAGES:
+        shutil.copytree(ROOT / package, place / package, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(ROOT / "pyproject.toml", place)
+    (place / "taproot" / "stranger.py").write_text(
+        '"""A module that policy has no business with."""\n', encoding="utf-8"
+    )
+    return place
+
+
+def looked_at(house: Path) -> str:
+    """What the contracts say of a house."""
+    done = subprocess.run(
+        [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"],
+        cwd=house,
+        env=dict(os.environ, PYTHONPATH=str(house), NO_COLOR="1"),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return done.stdout + done.stderr
+
+
+def test_every_contract_finds_what_it_forbids(house: Path) -> None:
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]
+    assert {contract["name"] for contract in contracts["contracts"]} == set(FORBIDDEN)
+    for module, line in FORBIDDEN.values():
+        path = house / f"{module}.py"
+        with (path if path.exists() else house / module / "__init__.py").open("a", encoding="utf-8") as file:
+            file.write(f"\n{line}\n")
+    assert set(re.findall(r"^(.*) BROKEN", looked_at(house), re.MULTILINE)) == set(FORBIDDEN)
+
+
+def test_a_folder_without_a_floor_is_found(house: Path) -> None:
+    (house / "cluster" / "attic").mkdir()
+    (house / "cluster" / "attic" / "__init__.py").write_text('"""Nobody said where this belongs."""\n')
+    assert "attic" in looked_at(house)

@@ -1,0 +1,131 @@
+"""The program itself, but it has no ordinary line: it joins, and its node speaks, through the door for phones.
+
+python gateway_launcher.py ws://HOST:PORT ARGUMENTS...
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import threading
+import time
+from collections import deque
+from contextlib import suppress
+
+from websockets.exceptions import WebSocketException
+from websockets.sync.client import ClientConnection, connect
+
+from assent._device import program
+from assent.cli.joining import join
+from assent.cli.joining import pairing as meeting
+from cluster.errors import PeerError
+from cluster.joining.gateway import TableSeal, answer_to
+from cluster.process import serving_node
+from cluster.transport import SIGNATURE_BYTES, Frame, check_size
+from cluster.transport.connector import LinkState
+
+
+class DoorEndpoint:
+    """As `cluster.transport.NodeEndpoint`, over WebSocket: dials again whenever the line drops."""
+
+    def __init__(self, url, coordinator, identity) -> None:
+        self._url, self._coordinator, self._identity = url, coordinator, identity
+        self._line: ClientConnection | None = None
+        self._arrived: deque[bytes] = deque()
+        self._reader, self._writer = socket.socketpair()
+        self._closed = False
+        threading.Thread(target=self._run, daemon=True).start()
+
+    @property
+    def state(self) -> LinkState:
+        return LinkState.CONNECTING if self._line is None else LinkState.CONNECTED
+
+    def connected(self) -> bool:
+        return self._line is not None
+
+    def pollables(self) -> tuple[int, ...]:
+        return (self._reader.fileno(),)
+
+    def receive(self) -> list[Frame]:
+        self._reader.setblocking(False)
+        with suppress(BlockingIOError):
+            self._reader.recv(4096)
+        taken = [self._arrived.popleft() for _ in range(len(self._arrived))]
+        return [Frame(b"", data[SIGNATURE_BYTES:], data[:SIGNATURE_BYTES]) for data in taken]
+
+    def send(self, letter: bytes, signature: bytes) -> bool:
+        check_size(letter, signature)
+        line = self._line
+        if line is None:
+            return False
+        try:
+            line.send(signature + letter)
+        except WebSocketException:
+            return False
+        return True
+
+    def close(self) -> None:
+        self._closed = True
+
+    def _run(self) -> None:
+        while not self._closed:
+            with (
+                suppress(OSError, WebSocketException),
+                connect(f"{self._url}/letters", max_size=None, compression=None) as line,
+            ):
+                line.send(answer_to(line.recv(), self._coordinator, self._identity))
+                self._line = line
+                for data in line:
+                    self._arrived.append(data)
+                    self._writer.send(b"!")
+            self._line = None
+            time.sleep(0.2)
+
+
+class DoorMeetingLine:
+    """As `cluster.transport.pairing.MeetingLine`, over WebSocket."""
+
+    def __init__(self, url, secret) -> None:
+        self._url, self._seal = f"{url}/table", TableSeal(secret)
+
+    def ask(self, message: bytes, patience_s: float) -> bytes:
+        try:
+            with connect(self._url, compression=None) as line:
+                line.send(self._seal.question(message, os.urandom(24)))
+                answer = self._seal.read_answer(line.recv(timeout=patience_s))
+        except (OSError, WebSocketException):
+            answer = None
+        if answer is None:
+            time.sleep(0.1)
+            raise PeerError("nobody answers")
+        return answer
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        """Each question has a line of its own."""
+
+
+def main() -> None:
+    """See the top."""
+    url, *arguments = sys.argv[1:]
+    for module in (join, meeting):
+        module.dialled = lambda invitation, endpoint="", socks="": DoorMeetingLine(url, invitation.secret)
+    program.program = lambda: [sys.executable, __file__, url]
+
+    def dialled(party, rescuers, keys, stack):
+        [coordinator] = [entry.identity for entry in party.coordinators]
+        endpoint = DoorEndpoint(url, coordinator, keys.identity())
+        stack.callback(endpoint.close)
+        return {coordinator: endpoint}
+
+    serving_node._dialled = dialled
+    from assent.cli.commands import run
+
+    sys.exit(run(arguments))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,165 @@
+"""The phone carries a bundle to the safe and its answer back, in a small world with a false clock."""
+
+import asyncio
+import shutil
+import subprocess
+from contextlib import closing
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+from handset.standin import MEMBER, Home, Server, Worker
+from worlds.air_gapped import DAY_MS, SafeWorld, needing
+
+from cluster.airgap import armour
+from cluster.airgap.collector import Collector
+from cluster.airgap.series import series
+from cluster.errors import PeerError, UsageError
+from cluster.phone.airgap import Carrying
+from cluster.phone.browser import trip_acts
+from cluster.phone.world import TRIP, Journal
+
+
+class Three(SafeWorld):
+    node_names = Home.node_names
+
+
+class Pocket:
+    """The world as the phone meets it, with one open request."""
+
+    def __init__(self):
+        self.world = Three(policy=needing("role2")).with_wallet()
+        self.view = self.world.asks()
+        self.request = self.view.subject.request_id.hex()
+        self.things, self.is_online = {}, True
+        self.open()
+
+    def open(self):
+        world = self.world
+        identity = world.seats["phone"].identity
+        node = SimpleNamespace(node=world.node("phone"), roster=world.roster, identity=identity, running=self)
+        self.carrying = Carrying(node, Journal(self, (), self.things), self)
+
+    async def do(self, act):
+        step = act(self.world.now, self.world.entropy())
+        if self.is_online:
+            self.world.perform("phone", step)
+
+    async def commit(self, records, things):
+        self.things |= things
+
+    async def pause(self, ms):
+        self.world.run(ms=ms)
+
+    def now(self):
+        return self.world.now
+
+    def act(self, name, **given):
+        return asyncio.run(trip_acts(lambda: self.carrying, {"request": self.request, **given})[name]())
+
+    def export(self):
+        self.act("export", to="")
+        return bytes.fromhex(self.act("trip")["file"])
+
+    def take(self, data):
+        self.act("take", data=data.hex(), first=True, all=True)
+
+    def hand_in(self):
+        self.act("hand-in")
+        return self.act("trip")["outcome"]
+
+
+@pytest.fixture
+def pocket():
+    return Pocket()
+
+
+@pytest.mark.slow
+def test_a_scanned_answer_outlasts_a_lock_and_a_silent_line(pocket):
+    shown = series(pocket.world.visit(pocket.export()), "ur", 11)
+    for step in range(shown.count):
+        assert pocket.act("trip")["outcome"] == ""
+        pocket.act("take", data=shown.frame(step).encode().hex(), first=step == 0, all=False)
+    pocket.is_online = False
+    with pytest.raises(PeerError, match="does not answer"):
+        pocket.hand_in()
+    pocket.is_online = True
+    pocket.open()
+    assert pocket.hand_in() == "final"
+    assert pocket.world.is_paid(pocket.view)
+
+
+def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):
+    world, bundle = pocket.world, pocket.export()
+    answer = world.visit(bundle)
+    pocket.take(answer)
+    other = world.visit(world.export(world.asks(label="other")))
+    wrong = {b"hello": "no bundle", bundle: "not an answer", answer[:-1]: "damaged", other: "another request"}
+    for data, said in wrong.items():
+        with pytest.raises(UsageError, match=said):
+            pocket.take(data)
+    assert pocket.hand_in() == "final"
+
+
+def test_an_answer_that_comes_too_late_has_ended(pocket):
+    pocket.take(pocket.world.visit(pocket.export()))
+    pocket.world.later(8 * DAY_MS)
+    assert pocket.hand_in() == "ended"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("zbarimg"), reason="zbarimg is not installed")
+def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path):
+    acts = {name: partial(pocket.act, name) for name in trip_acts(None, {})}
+    held = {"step": 0}  # the animation stands still for each picture
+    acts["frame"] = lambda **given: pocket.act("frame", **given | held)
+    acts["state"] = lambda: (
+        MEMBER | {"trips": [key.removeprefix(TRIP) for key, one in pocket.things.items() if one]}
+    )
+    worker = Worker(pocket.world, acts)
+    acts = {name: partial(_in_turn, worker, act) for name, act in acts.items()}
+    worker.acts |= acts
+    with Server(worker) as server, closing(browser.phone(server.url)) as phone:
+        phone.sees("Nothing waits for you")
+        _line(worker, phone, up=True)
+        phone.press("Under way")
+        phone.press("Carry to the offline device")
+        phone.reads("own nonces go when its share locks")
+        _line(worker, phone, up=False)
+        collector = Collector()
+        for _ in range(30):
+            phone.picture(tmp_path / "frame.png", whole=False)
+            zbar = ["zbarimg", "-q", "--raw", "--nodbus", tmp_path / "frame.png"]
+            progress = collector.add(subprocess.run(zbar, capture_output=True, check=False).stdout)
+            if progress.is_complete:
+                break
+            held["step"] = progress.have
+            phone.run(NEXT_FRAMES)
+        phone.press("Take its answer")
+        phone.type("Or its text", armour.write(pocket.world.visit(collector.bundle())))
+        phone.press("Take the file or text")
+        phone.sees("The answer is held")
+        assert pocket.view.final is None
+        _line(worker, phone, up=True)
+        phone.sees("It is signed")
+        phone.press("Done")
+        phone.sees("Nothing waits for you")
+        assert not any(pocket.things.values())
+        assert phone.faults()[0] == []
+        server.shutdown()
+
+
+NEXT_FRAMES = """new Promise((done) => {
+  let left = 2;
+  new MutationObserver(() => --left || done(true)).observe(document.querySelector('.frames'), { childList: true });
+})"""
+
+
+def _in_turn(worker, act, **given):
+    with worker._turn:
+        return act(**given)
+
+
+def _line(worker, phone, *, up):
+    worker.events.put({"event": "line", "up": up})
+    phone.reads("connected" if up else "no connection")

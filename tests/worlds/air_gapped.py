@@ -1,0 +1,221 @@
+"""A world in which some nodes have no network: they run only while they are visited, and hear only bundles."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+from worlds.policed import FRIENDS, PolicedWorld
+from worlds.spends import STRANGER, payment
+
+from cluster.messages.codec import encode, seal_letter, stored_letter
+from cluster.messages.offline import TRIP_MS, BundleAsk
+from cluster.node.node import Node
+from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.vault import Vault
+from cluster.offline.attend import Wishes, attend
+from cluster.offline.envelope import Back, There, unwrap, wrap
+from cluster.offline.judge import OfflineJudge
+from cluster.offline.round_trip import Brought, Premises, Visit
+from cluster.offline.told import trouble
+from cluster.records.journal import SignedKept, read
+from cluster.records.listed import Listed
+from cluster.requests.subject import request_number
+from cluster.roster.roster import digest
+from cluster.settings.files import profile_of_texts
+from curve import tagged_hash
+
+DAY_MS = 86_400_000
+
+
+class PowerCut(Exception):
+    """The device went dark."""
+
+
+@dataclass
+class Keeper:
+    """The owner of an offline device, their paper, and the files of its pools."""
+
+    yes: bool = True
+    accepts: bool = False
+    paper: str = ""
+    pools: dict = field(default_factory=dict)
+    screen: list = field(default_factory=list)
+    asked: int = 0
+    writes_left: int = -1
+    """After so many writes to its disk the power fails."""
+    visit: Visit | None = None
+
+    def tell(self, text):
+        self.screen.append(text)
+
+    def accepts_loss(self, why):
+        return self.accepts
+
+    def shown(self, ticket, others):
+        self.tell(f"approved by {', '.join(others)}")
+
+    def confirms(self, ticket):
+        self.asked += 1
+        return Answer(ticket.request_id, self.yes, request_number(ticket.request_id))
+
+    def pool_words(self, words):
+        return words == self.paper
+
+    def wants_wallet(self, plan, question):
+        return self.yes
+
+    def keeps_copy(self, plan):
+        return self.visit.node.keygen.wallets[plan.charter.wallet_id].acknowledgement
+
+    def consents(self, question):
+        return self.yes
+
+    def read(self, wallet_id):
+        return self.pools.get(wallet_id, b"")
+
+    def write(self, wallet_id, data):
+        self.power()
+        self.pools[wallet_id] = data
+
+    def power(self):
+        self.writes_left -= 1
+        if self.writes_left == -1:
+            raise PowerCut
+
+
+class SafeWorld(PolicedWorld):
+    """The last `away` nodes are offline, and have the policy `safe`."""
+
+    def __init__(self, t=2, n=3, *, away=1, policy=FRIENDS, safe=FRIENDS, scheme="frost", leaves=(), **more):
+        self.scheme, self.leaves = scheme, leaves
+        super().__init__("", t, n, **more)
+        self.online, self.offline = self.node_names[: n - away], self.node_names[n - away :]
+        self.keepers = {name: Keeper() for name in self.offline}
+        self.visits = 0
+        for name in self.node_names:
+            self.adopt(name, safe if name in self.offline else policy)
+        for name in self.offline:
+            self.stop(name)
+        self._wire.clear()
+        self.run(ms=6_000)
+
+    def key(self, name):
+        return self.seats[name].identity.public
+
+    def errand(self, ask, at="client"):
+        machine = self.seats[at].machine
+        self.perform(at, machine.carry(ask, self.now, self.entropy()))
+        assert self.run(lambda: machine.courier.is_done)
+        return machine.courier.told
+
+    def export(self, view=None, *names, drill=None, at="client"):
+        request = "" if view is None else view.subject.request_id.hex()[:16]
+        told = self.errand(BundleAsk(tuple(map(self.key, names)), request, drill), at)
+        if told.bundle is None:
+            raise trouble(told, self.roster, is_import=False)
+        return wrap(There(told.bundle))
+
+    def hand_in(self, answer, at="client"):
+        return self.errand(BundleAsk(answer=unwrap(answer).answer), at)
+
+    def visit(self, bundle, name="", **wishes):
+        """Switch the device on, give it the bundle, and switch it off; its answer."""
+        name = name or self.offline[-1]
+        keeper = self.keepers[name]
+        brought = Brought.read(unwrap(bundle).bundle, self.roster, self.key(name))
+        keeper.visit = Visit(self.premises(name, brought.header.sender), brought)
+        self.visits += 1
+        answer = attend(keeper.visit, keeper, Wishes(**wishes))
+        for pool in keeper.visit.pools.moved.values():
+            keeper.paper = pool.words
+        return answer and wrap(Back(answer))
+
+    def premises(self, name, *rescuers):
+        seat, keeper = self.seats[name], self.keepers[name]
+        chain = Listed(seat.disk)
+        vault = Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
+        judge = OfflineJudge(self.roster, self.key(name), profile_of_texts, chain)
+        node = Node(
+            roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=self.entropy()[:16],
+            vault=vault, judge=judge, records=chain, rescuers=rescuers, anchored=seat.anchor,
+        )  # fmt: skip
+
+        def commit(records):
+            keeper.power()
+            seat.disk.extend(records)
+            for kept in (read(one) for one in records if one.kind == "signed"):
+                for nonce in kept.pubnonces:
+                    met = self.watch.sessions_of_nonce.setdefault((name, nonce), kept.session_id)
+                    assert met == kept.session_id, "a nonce met two sessions"
+
+        return Premises(node, vault, judge, chain, keeper, commit, self.entropy)
+
+    def trip(self, view=None, *names, **wishes):
+        answer = self.visit(self.export(view, *names), *names[:1], **wishes)
+        return answer and self.hand_in(answer)
+
+    def online_owners(self, charter):
+        """They do their part of a key."""
+        self.run(ms=2_500)
+        for name in self.online:
+            plan = self.node(name).plan(digest(encode(charter)))
+            if plan.stage == "proposed":
+                self.answer(name, Answer(plan.digest, True))
+            if plan.stage == "made":
+                wallet = self.node(name).keygen.wallets[charter.wallet_id]
+                self.answer(name, CopyShown(charter.wallet_id, wallet.acknowledgement))
+        self.run(ms=100)
+
+    def with_wallet(self):
+        """Three answers of each offline node make the key."""
+        view = self.propose(self.charter())
+        for _ in range(3):
+            self.online_owners(view.charter)
+            for name in self.offline:
+                self.trip(None, name)
+        assert self.run(lambda: view.wallet is not None)
+        self.wallet, self.visits = view.wallet, 0
+        return self
+
+    def asks(self, psbt=None, *, leaf="", **terms):
+        """A payment to a friend that may wait for a week, once the online nodes have judged it."""
+        view = self.request(
+            self.wallet, psbt or payment(self.wallet, script=STRANGER, **terms), life_ms=TRIP_MS, leaf=leaf
+        )
+        self.run(ms=1_500)
+        return view
+
+    def switch_off(self, *names):
+        for name in names:
+            self.stop(name)
+        self.later(20_000)
+
+    def later(self, ms):
+        self.advance(ms)
+        self.run(ms=6_000)
+
+    def is_paid(self, view):
+        """Whether the client has a transaction that it verified whole."""
+        return self.run(lambda: view.final is not None, ms=30_000)
+
+    def signed(self, name) -> list[SignedKept]:
+        return [read(one) for one in self.seats[name].disk if one.kind == "signed"]
+
+
+def needing(role, policy=FRIENDS):
+    """A policy that signs only together with the node of this role."""
+    return policy + f"    quorum: {{roles: [{role}]}}\n"
+
+
+def forged(world, signed, /, header=None, by="", **body):
+    """A letter with something else in it, truly signed by its sender or by another."""
+    letter = stored_letter(signed)
+    identity = world.seats[by or world.roster.name_of(letter.header.sender)].identity
+    return seal_letter(
+        replace(letter.header, sender=identity.public, **header or {}), replace(letter.body, **body), identity
+    )
+
+
+def body(signed):
+    return stored_letter(signed).body

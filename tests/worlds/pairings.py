@@ -1,0 +1,71 @@
+"""Devices that meet in one process: seats, a table, and what a liar puts in their place."""
+
+from __future__ import annotations
+
+import os
+
+from profiles.shipped import texts
+
+from assent.cli.setup import make_part
+from cluster.joining.invitation import Invitation
+from cluster.joining.pairing_server import Table, Wanted
+from cluster.joining.participant import Me, Seat
+from cluster.joining.planning import SET_UPS, Wish, make_plan
+from cluster.keys.seed import Seed
+from cluster.process.config import Config
+from cluster.roster.public_part import write_public_part
+from cluster.settings.files import profile_of_text
+
+NET, DAY = "regtest", 24 * 3600 * 1000
+READY = {name: texts(name).text for pair in SET_UPS.values() for name in pair}
+
+
+def fresh_invitation() -> Invitation:
+    return Invitation("127.0.0.1:7711", os.urandom(16))
+
+
+def party(role: str, name: str, listen: str = "", roles: tuple[str, ...] = (), network: str = NET) -> Me:
+    seed = Seed(os.urandom(32))
+    part = make_part(Config(role, name, network), seed, listen, roles)
+    identity = seed.keys(network).identity()
+    return Me(part, write_public_part(part, identity), identity)
+
+
+def seat(invitation: Invitation, name: str, me: Me | None = None) -> Seat:
+    return Seat(invitation.meeting, me or party("node", name), profile_of_text, os.urandom(32))
+
+
+def treasurer(invitation: Invitation, name: str) -> Seat:
+    return seat(invitation, name, party("person", name, roles=("treasurer",)))
+
+
+def table(
+    invitation: Invitation,
+    host: Seat,
+    nodes: int = 3,
+    people: int = 0,
+    set_up: str = "solo",
+    threshold: int = 2,
+) -> Table:
+    beside = (
+        party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711").part,
+        party("client", "home-client").part,
+    )
+
+    def make(parts, commitments):
+        ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
+        return make_plan(Wish(set_up, "savings", threshold), parts, beside, commitments, READY, **ids)
+
+    return Table(invitation.meeting, Wanted(host.me.part.identity, beside, nodes, people, DAY), make)
+
+
+def meet(at: Table, *seats: Seat, rounds: int = 4, now_ms: int = 0) -> None:
+    """Each says what it has to say and hears the answer, in turns."""
+    for _ in range(rounds):
+        for one in seats:
+            one.hear(at.hear(one.say(), now_ms))
+
+
+def three(invitation: Invitation) -> tuple[Seat, Seat, Seat]:
+    home, offline, phone = (seat(invitation, name) for name in ("home", "offline", "phone"))
+    return home, offline, phone
