@@ -63,10 +63,10 @@ class Row:
         )
         self.taken += taken
         self.rates.append(rate)
-        letters = self._echo.run(max(load.count, 10), in_flight=load.in_flight)
+        messages = self._echo.run(max(load.count, 10), in_flight=load.in_flight)
         commits = self._ledger.run(10, shared_by=load.in_flight)
         crypto, seals = zip(*(self._crypto_ms() for _ in range(10)), strict=True)
-        self.floor.add(letters, commits, crypto, seals)
+        self.floor.add(messages, commits, crypto, seals)
 
     def _crypto_ms(self) -> tuple[float, float]:
         """BIP 445 and Ed25519: alone, the nodes work side by side; with many at once, all of it on all cores."""

@@ -31,7 +31,7 @@ def flooder_words(cluster: LocalCluster, name: str, size: int) -> list[str]:
     """What starts a flood over the line of a stopped node."""
     with opened(DataDir(cluster.datadir(name), "regtest"), "node") as party:
         secret = passphrase_bytes((cluster.root / f"{name}.passphrase").read_text(encoding="utf-8").strip())
-        keys = party.keys(unseal_seed(party.place, secret))
+        keys = party.keys(unseal_seed(party.datadir, secret))
         entry = party.need_roster().coordinators[0]
         told = [entry.endpoint, entry.transport.hex(), keys.transport().secret.hex(), str(size)]
     return [sys.executable, str(FLOODER), *told]

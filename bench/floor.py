@@ -39,7 +39,7 @@ ID_BYTES = 4  # at the head of a letter here: which request it is about
 Socket = zmq.Socket[bytes]
 
 
-def letter(request: bytes, size: int) -> list[bytes]:
+def message(request: bytes, size: int) -> list[bytes]:
     """The two frames of a letter of this size about a request."""
     return [request + bytes(size - ID_BYTES), TAIL]
 
@@ -55,7 +55,7 @@ def bind(context: zmq.Context[Socket], secret: bytes) -> Socket:
     return socket
 
 
-def dial(context: zmq.Context[Socket], name: str, endpoint: str, server: bytes) -> Socket:
+def connect(context: zmq.Context[Socket], name: str, endpoint: str, server: bytes) -> Socket:
     """A dialling end, with a node's options."""
     socket = context.socket(zmq.DEALER)
     socket.curve_publickey, socket.curve_secretkey = zmq.curve_keypair()
@@ -84,31 +84,31 @@ def relay(secret: bytes, sizes: Sizes, t: int, n: int) -> None:
         if sender == b"client":
             ready[request], signed[request] = [], 0
             for node in nodes:
-                socket.send_multipart([node, *letter(request, sizes.propose)])
+                socket.send_multipart([node, *message(request, sizes.propose)])
         elif len(body) == sizes.nonces and request in ready:
             ready[request].append(sender)
             if len(ready[request]) == t:
                 for node in ready.pop(request):
-                    socket.send_multipart([node, *letter(request, sizes.order)])
+                    socket.send_multipart([node, *message(request, sizes.order)])
         elif len(body) == sizes.psigs:
             signed[request] += 1
             if signed[request] == t:
                 del signed[request]
-                socket.send_multipart([b"client", *letter(request, sizes.final)])
+                socket.send_multipart([b"client", *message(request, sizes.final)])
 
 
 def answer(name: str, endpoint: str, server: bytes, sizes: Sizes) -> None:
     """A node's place: two letters for a proposal, one for an order."""
-    socket = dial(zmq.Context(), name, endpoint, server)
+    socket = connect(zmq.Context(), name, endpoint, server)
     socket.send_multipart([b"here", TAIL])
     while True:
         body, _ = socket.recv_multipart()
         request = body[:ID_BYTES]
         if len(body) == sizes.propose:
-            socket.send_multipart(letter(request, sizes.verdict))
-            socket.send_multipart(letter(request, sizes.nonces))
+            socket.send_multipart(message(request, sizes.verdict))
+            socket.send_multipart(message(request, sizes.nonces))
         else:
-            socket.send_multipart(letter(request, sizes.psigs))
+            socket.send_multipart(message(request, sizes.psigs))
 
 
 class Echo:
@@ -130,7 +130,7 @@ class Echo:
                 asked += 1
                 request = self._number.to_bytes(ID_BYTES)
                 began[request] = time.perf_counter()
-                self._socket.send_multipart(letter(request, self._sizes.request))
+                self._socket.send_multipart(message(request, self._sizes.request))
             body, _ = self._socket.recv_multipart()
             taken.append((time.perf_counter() - began.pop(body[:ID_BYTES])) * 1000)
         return taken
@@ -154,7 +154,7 @@ def echoing(sizes: Sizes, *, t: int, n: int) -> Iterator[Echo]:
             node = [*command, f"node-{i}", what, endpoint, public.decode()]
             running.append(subprocess.Popen(node, cwd=ROOT, text=True))
         first.stdout.readline()
-        socket = dial(context, "client", endpoint, public)
+        socket = connect(context, "client", endpoint, public)
         socket.setsockopt(zmq.RCVTIMEO, 20_000)
         yield Echo(socket, sizes)
     finally:
@@ -251,13 +251,13 @@ class Floor:
 
     def add(
         self,
-        letters: Sequence[float],
+        messages: Sequence[float],
         commits: Sequence[float],
         crypto: Sequence[float],
         seals: Sequence[float],
     ) -> None:
         """Take one piece of the run into account."""
-        self.letters += letters
+        self.letters += messages
         self.commits += commits
         self.crypto += crypto
         self.seals += seals

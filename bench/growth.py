@@ -27,12 +27,12 @@ from bench.table import Cell, Table
 from cluster.keys.sealed import passphrase_bytes
 from cluster.keys.seed import Keys
 from cluster.machine.step import Now
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.kinds import SignedMessage
 from cluster.node.node import Node
 from cluster.node.vault import Vault
 from cluster.process.party import Party, opened, unseal_seed
 from cluster.process.serving_node import policy_judge
-from cluster.records.journal import RequestKept, SignedKept, note, read
+from cluster.records.journal import RequestRecord, SignedRecord, note, read
 from cluster.records.log import Body, Record
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
@@ -66,14 +66,14 @@ class Template:
     def _moved(self, entry: Body, number: int, moved_ms: int) -> Body:
         request_id = tagged_hash("bench/request", number.to_bytes(8))
         changes: dict[str, object] = {"at_ms": entry.at_ms + moved_ms}
-        if isinstance(entry, RequestKept):
-            letter = entry.request.letter.replace(self.request_id, request_id)
-            for old_ms in _times(letter, self.at_ms):
-                letter = letter.replace(_packed(old_ms), _packed(old_ms + moved_ms))
-            return replace(entry, request=SignedLetter(letter, entry.request.signature), **changes)
+        if isinstance(entry, RequestRecord):
+            message = entry.request.letter.replace(self.request_id, request_id)
+            for old_ms in _times(message, self.at_ms):
+                message = message.replace(_packed(old_ms), _packed(old_ms + moved_ms))
+            return replace(entry, request=SignedMessage(message, entry.request.signature), **changes)
         if hasattr(entry, "spend_id"):
             changes["spend_id"] = tagged_hash("bench/spend", number.to_bytes(8))
-        if isinstance(entry, SignedKept):
+        if isinstance(entry, SignedRecord):
             changes["budget_ms"] = entry.budget_ms + moved_ms
             changes["outpoints"] = ((tagged_hash("bench/coin", number.to_bytes(8)), 0),)
         return replace(entry, request_id=request_id, **changes)
@@ -84,36 +84,38 @@ def _packed(value: int) -> bytes:
     return b"\xcf" + value.to_bytes(8)
 
 
-def _times(letter: bytes, near_ms: int) -> list[int]:
+def _times(message: bytes, near_ms: int) -> list[int]:
     """The times in a letter, which lie near that of its request."""
-    places = (at for at in range(len(letter) - 9) if letter[at] == 0xCF)
-    values = (int.from_bytes(letter[at + 1 : at + 9]) for at in places)
+    places = (at for at in range(len(message) - 9) if message[at] == 0xCF)
+    values = (int.from_bytes(message[at + 1 : at + 9]) for at in places)
     return [value for value in values if abs(value - near_ms) <= WEEK_MS]
 
 
-def records_of(place: DataDir) -> list[Record]:
+def records_of(datadir: DataDir) -> list[Record]:
     """Everything on the disk of a party that does not run."""
-    with opened(place) as party:
+    with opened(datadir) as party:
         return list(party.records)
 
 
-def grow(place: DataDir, secret: bytes, template: Template, count: int) -> None:
+def grow(datadir: DataDir, secret: bytes, template: Template, count: int) -> None:
     """Let the records of a party become those of so many signatures."""
-    others = [record for record in records_of(place) if record.kind not in OF_REQUESTS]
-    for file in place.path.glob("records.sqlite3*"):
+    others = [record for record in records_of(datadir) if record.kind not in OF_REQUESTS]
+    for file in datadir.path.glob("records.sqlite3*"):
         file.unlink()
-    with Store.create(place.database) as store:
+    with Store.create(datadir.database) as store:
         store.append(others)
     first_ms = template.at_ms - YEARS_MS
     for begun in range(0, count, AT_ONCE):
         done = min(count, begun + AT_ONCE)
-        with opened(place) as party:
+        with opened(datadir) as party:
             for first in range(begun, done, 500):
                 numbers = range(first, min(done, first + 500))
                 copies = (template.copy(i, first_ms + YEARS_MS * i // count) for i in numbers)
                 party.store.append([record for copy in copies for record in copy])
             if party.config.role == "node":
-                _put_away(party, party.keys(unseal_seed(place, secret)), first_ms + YEARS_MS * done // count)
+                _put_away(
+                    party, party.keys(unseal_seed(datadir, secret)), first_ms + YEARS_MS * done // count
+                )
         print(f"\r{done:,} signatures on record", end="", file=sys.stderr, flush=True)
     print(file=sys.stderr)
 
@@ -134,7 +136,7 @@ def _put_away(party: Party, keys: Keys, at_ms: int) -> None:
                 judge=policy_judge(roster, party.part.identity, archive),
                 records=archive,
             )
-            party.store.append(node.snapshot(Now(at_ms, 0), os.urandom(32)).remember)
+            party.store.append(node.snapshot(Now(at_ms, 0), os.urandom(32)).store)
 
 
 def started(cluster: LocalCluster, name: str) -> tuple[float, float]:

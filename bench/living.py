@@ -15,7 +15,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
-from cluster.process.device_connection import ClientLine, now
+from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
@@ -46,7 +46,7 @@ tiers:
 class Asker:
     """A client with one open line to a running cluster."""
 
-    line: ClientLine
+    line: ClientConnection
     wallet: Wallet
     cluster: LocalCluster
     number: int = 0
@@ -86,7 +86,7 @@ class Asker:
     def _ask(self, psbt: bytes) -> tuple[float, SigningView]:
         started = time.perf_counter()
         request_id, step = self.line.client.request(self.wallet, psbt, "", now(), os.urandom(32))
-        self.line.say(step)
+        self.line.send(step)
         return started, self.line.client.signing[request_id]
 
 
@@ -123,11 +123,11 @@ def living(root: Path) -> Iterator[Asker]:
         cluster.make_wallet("bench", THRESHOLD)
         with opened(DataDir(cluster.datadir(CLIENT), "regtest"), "client") as party:
             secret = passphrase_bytes((root / f"{CLIENT}.passphrase").read_text(encoding="utf-8").strip())
-            keys = party.keys(unseal_seed(party.place, secret))
+            keys = party.keys(unseal_seed(party.datadir, secret))
             book = WalletBook.of(party.records)
             wallet = book.wallets["bench"].wallet
             assert wallet is not None  # keygen ended
-            with ClientLine(party, keys, book) as line:
+            with ClientConnection(party, keys, book) as line:
                 yield Asker(line, wallet, cluster)
     audited(cluster)
 

@@ -69,9 +69,9 @@ class _Observed(World):
 
     def perform(self, name: str, step: Step) -> None:
         """Note what is written, then let it happen."""
-        if step.remember:
-            kinds = tuple(record.kind for record in step.remember)
-            self.commits.append((name, kinds, tuple(len(record.body) for record in step.remember)))
+        if step.store:
+            kinds = tuple(record.kind for record in step.store)
+            self.commits.append((name, kinds, tuple(len(record.body) for record in step.store)))
         super().perform(name, step)
 
 

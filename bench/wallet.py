@@ -13,7 +13,7 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from bench.table import Table
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, Payment, PublicWallet, WalletPath
 from taproot.choose import Terms, pay
@@ -33,7 +33,7 @@ def _ms(act: object) -> float:
     return median(taken)
 
 
-def _filled(book: Book, chain: PaperChain, coins: int, scripts: list[bytes]) -> None:
+def _filled(book: WalletDb, chain: PaperChain, coins: int, scripts: list[bytes]) -> None:
     """So many coins over all addresses, a thousand a block; every tenth was spent."""
     for start in range(0, coins, 1_000):
         made = [chain.tx([], [(scripts[i % len(scripts)], 10_000 + i)]) for i in range(start, start + 1_000)]
@@ -49,14 +49,14 @@ def tables() -> Iterator[Table]:
     with tempfile.TemporaryDirectory() as folder:
         for coins in COINS:
             chain = PaperChain()
-            with closing(Book(Path(folder) / f"{coins}.sqlite3", wallet)) as book:
+            with closing(WalletDb(Path(folder) / f"{coins}.sqlite3", wallet)) as book:
                 book.watch([ADDRESSES, 1_000])
                 _filled(book, chain, coins, scripts)
                 held = [one.coin for one in book.coins()]
                 balance = _ms(lambda book=book: book.totals())
                 choice = _ms(lambda held=held: pay(terms, held, [Payment(FRIEND, 500_000)]))
 
-                def one_more(book: Book = book, chain: PaperChain = chain) -> None:
+                def one_more(book: WalletDb = book, chain: PaperChain = chain) -> None:
                     chain.mine([chain.tx([], [(scripts[7], 5)])])
                     follow(book, chain, (0, 0), 0, lambda done, of: None)
 

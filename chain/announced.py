@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Ping
 from btclib.tx import Tx
 
-from chain.connection import Address, Line, believed
-from chain.connector import Dialer
+from chain.connection import Address, PeerConnection, believed
+from chain.connector import Connector
 from chain.source import ChainFault, Seen
 from taproot import Network
 
@@ -23,12 +23,12 @@ _WAIT_S = 30.0
 class Announcements:
     """A line of its own: on one that is asked for blocks, announcements would be skipped."""
 
-    def __init__(self, network: Network, places: Iterable[Address], dialer: Dialer) -> None:
+    def __init__(self, network: Network, places: Iterable[Address], connector: Connector) -> None:
         """Connect to the first node that relays transactions; ChainFault if there is none."""
         fault = ChainFault("found no Bitcoin node")
         for host, port in places:
             try:
-                self._line = Line(host, port, network, relay=True, dialer=dialer)
+                self._line = PeerConnection(host, port, network, relay=True, connector=connector)
             except ChainFault as error:
                 fault = error
                 continue
@@ -45,8 +45,8 @@ class Announcements:
 
     def _until_now(self) -> Iterator[Seen]:
         line, end = self._line, time.monotonic() + _WAIT_S
-        line.say(Ping(secrets.randbits(64)))
-        while (message := line.hear("inv", "tx", "pong", wait_s=end - time.monotonic())).command != "pong":
+        line.send(Ping(secrets.randbits(64)))
+        while (message := line.receive("inv", "tx", "pong", wait_s=end - time.monotonic())).command != "pong":
             with believed(line.where):
                 if message.command == "tx":
                     yield Seen.of(Tx.parse(message.payload))
@@ -57,7 +57,7 @@ class Announcements:
                     if one.type_code == InventoryType.MSG_TX
                 ]
             if new:
-                line.say(GetData([Inventory(InventoryType.MSG_WITNESS_TX, txid) for txid in new]))
+                line.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, txid) for txid in new]))
 
     def close(self) -> None:
         """Hang up."""

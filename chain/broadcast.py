@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Message, Reject, TxPayload
 from btclib.tx import Tx
 
-from chain.connection import Address, Line, believed
+from chain.connection import Address, PeerConnection, believed
 from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
 
 EVIDENCE_WAIT_S = 30.0
@@ -31,7 +31,7 @@ _REPORT_AFTER_S = 2.0
 class _Offer:
     """The transaction, given to one peer. `outcome` is set once that peer can give no evidence any more."""
 
-    line: Line
+    line: PeerConnection
     tx: Tx
     reject_reason: str | None = None
     outcome: ChainFault | None = None
@@ -40,9 +40,9 @@ class _Offer:
     _sent_again: bool = False
 
     def _start(self) -> None:
-        self.line.say(TxPayload(self.tx, True))
+        self.line.send(TxPayload(self.tx, True))
         # For a node that takes only transactions that it asked for.
-        self.line.say(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
+        self.line.send(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
 
     def has_evidence(self) -> bool:
         """Do one short step; return True if the peer served or announced the transaction."""
@@ -51,7 +51,7 @@ class _Offer:
                 self._start()
             if time.monotonic() >= self._ask_at:
                 self._ask_at = time.monotonic() + _ASK_EVERY_S
-                self.line.say(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
+                self.line.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
             message = self.line.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)
             with believed(self.line.where):
                 return message is not None and self._handle(message)
@@ -71,7 +71,7 @@ class _Offer:
         if message.command == "getdata" and not self._sent_again:
             if self._is_among(GetData.parse(message.payload).items):
                 self._sent_again = True
-                self.line.say(TxPayload(self.tx, True))
+                self.line.send(TxPayload(self.tx, True))
         elif message.command == "reject" and self.reject_reason is None:
             self.reject_reason = Reject.parse(message.payload).reason[:160]
         elif message.command == "notfound" and self.reject_reason is not None:
@@ -95,7 +95,7 @@ class _Offer:
 
 
 def broadcast(
-    raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], Line], reporter: Reporter
+    raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], PeerConnection], reporter: Reporter
 ) -> None:
     """Give a transaction to two peers, and return once one of them serves or announces it.
 

@@ -21,7 +21,7 @@ from btclib.p2p import (
     magic_from_network,
 )
 
-from chain.connector import DIRECT, Dialer, join_address
+from chain.connector import DIRECT, Connector, join_address
 from chain.source import ChainFault
 from taproot import Network
 
@@ -65,7 +65,7 @@ def place_of(text: str, network: Network) -> Address:
     return host, int(port)
 
 
-class Line:
+class PeerConnection:
     """A connection whose handshake is complete. It never reconnects: Bitcoin Core ignores a peer without one.
 
     With `relay` the peer announces and serves unconfirmed transactions.
@@ -79,15 +79,15 @@ class Line:
         *,
         relay: bool = False,
         wait_s: float = 10.0,
-        dialer: Dialer = DIRECT,
+        connector: Connector = DIRECT,
     ) -> None:
         self.address, self.where = (host, port), join_address(host, port)
-        self.wait_s = dialer.timeout_s(host, wait_s)
+        self.wait_s = connector.timeout_s(host, wait_s)
         self.fee_filter_kvb = 0
         self._magic = magic_from_network(network.value)
         self._buffer, self._needed = bytearray(), _HEADER_BYTES
         try:
-            self._socket = dialer.connect(host, port, dialer.timeout_s(host, _CONNECT_S))
+            self._socket = connector.connect(host, port, connector.timeout_s(host, _CONNECT_S))
         except OSError as error:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         try:
@@ -106,8 +106,8 @@ class Line:
             relay=relay,
         )
         theirs = self.ask(ours, "version", Version.parse)
-        self.say(Verack())
-        self.hear("verack")
+        self.send(Verack())
+        self.receive("verack")
         return theirs
 
     @property
@@ -135,7 +135,7 @@ class Line:
             return f"{self.where} takes no transactions (it is still downloading the chain)"
         return ""
 
-    def say(self, payload: Payload) -> None:
+    def send(self, payload: Payload) -> None:
         """Send one message."""
         try:
             self._socket.settimeout(self.wait_s)
@@ -149,14 +149,14 @@ class Line:
         while (message := self._receive(end)) is not None:
             with believed(self.where):
                 if message.command == "ping":
-                    self.say(Pong(Ping.parse(message.payload).nonce))
+                    self.send(Pong(Ping.parse(message.payload).nonce))
                 elif message.command == "feefilter":
                     self.fee_filter_kvb = max(0, FeeFilter.parse(message.payload).feerate)
             if message.command in commands:
                 return message
         return None
 
-    def hear(self, *commands: str, wait_s: float | None = None) -> Message:
+    def receive(self, *commands: str, wait_s: float | None = None) -> Message:
         """Return the next message with one of these commands. A timeout closes the connection."""
         message = self.poll(*commands, wait_s=self.wait_s if wait_s is None else wait_s)
         if message is None:  # a late answer would be taken for the answer to the next request
@@ -165,8 +165,8 @@ class Line:
 
     def ask(self, payload: Payload, command: str, parse: Callable[[bytes], _Answer]) -> _Answer:
         """Send a request and parse its answer."""
-        self.say(payload)
-        message = self.hear(command)
+        self.send(payload)
+        message = self.receive(command)
         with believed(self.where):
             return parse(message.payload)
 

@@ -51,7 +51,7 @@ def join_address(host: str, port: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Dialer:
+class Connector:
     """Chooses the route to a host. `socks` is the proxy of config.yaml (HOST:PORT), or empty.
 
     A `.onion` name always goes to a proxy. With `socks` set, so does every other host outside the local network, which
@@ -81,7 +81,7 @@ class Dialer:
             raise OSError("invalid host name") from None
 
 
-DIRECT = Dialer()
+DIRECT = Connector()
 """No proxy is configured."""
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from chain.blocks import transactions
 from chain.connection import believed
-from chain.connector import DIRECT, Dialer
+from chain.connector import DIRECT, Connector
 from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import Server
@@ -81,13 +81,13 @@ class Core(Server):
         network: Network,
         url: str,
         login: Login,
-        dialer: Dialer = DIRECT,
+        connector: Connector = DIRECT,
         reporter: Reporter = SILENT,
     ) -> None:
         """ChainFault where it cannot be asked, or follows another chain."""
         from bitcoin_core_rpc import BitcoinCoreRpcClient
 
-        self.where, transport = url, transport_for(url, dialer)
+        self.where, transport = url, transport_for(url, connector)
         with self._said_plainly():
             self._client = (
                 BitcoinCoreRpcClient(url, user=login.user, password=login.password, transport=transport)

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from chain.connection import Address
-from chain.connector import Dialer
+from chain.connector import Connector
 from chain.seeds import found
 from taproot import Network
 
@@ -21,19 +21,19 @@ _MOST_REMEMBERED = 16
 class PublicPeers:
     """The addresses to try. The file is only a cache: errors in it are ignored, and the seeds are used."""
 
-    def __init__(self, file: Path, network: Network, dialer: Dialer) -> None:
-        self._file, self._network, self._dialer = file, network, dialer
+    def __init__(self, file: Path, network: Network, connector: Connector) -> None:
+        self._file, self._network, self._connector = file, network, connector
 
     def __iter__(self) -> Iterator[Address]:
         """Yield remembered and new addresses in turn, so that two peers that lie together are not kept for ever."""
-        new = found(self._network, self._dialer)
+        new = found(self._network, self._connector)
         for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
             yield host, port
             if (address := next(new, None)) is not None:
                 yield address
         yield from new
 
-    def remember(self, address: Address) -> None:
+    def store(self, address: Address) -> None:
         """Store the address of a peer that agreed with another about the chain."""
         if not is_seed_name(address[0]):
             self._run("REPLACE INTO peer VALUES (?, ?)", *address)

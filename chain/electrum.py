@@ -17,7 +17,7 @@ from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, twice
 from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
-from chain.wire import TextLine
+from chain.wire import TextConnection
 from taproot import Network
 
 _TXS_AT_ONCE = 50
@@ -29,7 +29,9 @@ _SATS_KVB = 100_000
 class Electrum(Server):
     """See `chain.source.Source`."""
 
-    def __init__(self, file: Path, network: Network, line: TextLine, reporter: Reporter = SILENT) -> None:
+    def __init__(
+        self, file: Path, network: Network, line: TextConnection, reporter: Reporter = SILENT
+    ) -> None:
         """Greet the server at the other end of `line`; ChainFault if it is none."""
         self._session = Session(line, self._notified)
         self._histories = Histories(self._session, reporter)

@@ -9,7 +9,7 @@ from typing import Any
 
 from chain.connection import believed
 from chain.source import ChainFault
-from chain.wire import TextLine
+from chain.wire import TextConnection
 
 Call = tuple[str, Sequence[object]]
 
@@ -39,7 +39,7 @@ class ErrorReply:
 class Session:
     """One connection. `notified` is called with the method and parameters of each notification."""
 
-    def __init__(self, line: TextLine, notified: Callable[[str, Any], None]) -> None:
+    def __init__(self, line: TextConnection, notified: Callable[[str, Any], None]) -> None:
         self.where, self._line, self._notified = line.where, line, notified
         self._first_id = self._ids_used = 0
 
@@ -58,7 +58,7 @@ class Session:
                 self._send([(len(calls), _NUDGE)])
                 continue
             with believed(self.where):
-                message = json.loads(self._line.hear(end))
+                message = json.loads(self._line.receive(end))
                 if "method" in message:
                     self._notified(message["method"], message["params"])
                 elif 0 <= (at := int(message["id"]) - self._first_id) < len(calls):
@@ -81,7 +81,7 @@ class Session:
             )
             for at, (method, params) in calls
         )
-        self._line.say("".join(f"{line}\n" for line in lines).encode())
+        self._line.send("".join(f"{line}\n" for line in lines).encode())
 
     def close(self) -> None:
         """Close the connection."""

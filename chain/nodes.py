@@ -28,8 +28,8 @@ from btclib.p2p.limits import PROTOCOL_VERSION
 
 from chain.blocks import transactions
 from chain.broadcast import broadcast
-from chain.connection import Address, Line, believed
-from chain.connector import DIRECT, Dialer
+from chain.connection import Address, PeerConnection, believed
+from chain.connector import DIRECT, Connector
 from chain.discovery import PublicPeers
 from chain.filter_cache import FilterCache
 from chain.filters import matches
@@ -75,14 +75,14 @@ class Nodes(Headed):
         file: Path,
         network: Network,
         places: Sequence[Address] | PublicPeers,
-        dialer: Dialer = DIRECT,
+        connector: Connector = DIRECT,
         reporter: Reporter = SILENT,
     ) -> None:
         """Connect to two nodes, or to one that is named alone; ChainFault if fewer answer."""
         super().__init__(file, network, reporter)
-        self._network, self._dialer = network, dialer
-        self._peers, self._filters = Peers(network, places, dialer, reporter), FilterCache()
-        self._tips: dict[Line, int] = {}
+        self._network, self._connector = network, connector
+        self._peers, self._filters = Peers(network, places, connector, reporter), FilterCache()
+        self._tips: dict[PeerConnection, int] = {}
         try:
             self._peers.required()
         except BaseException:
@@ -125,16 +125,16 @@ class Nodes(Headed):
                 return tip
 
     @contextmanager
-    def _asking(self, line: Line) -> Iterator[None]:
+    def _asking(self, line: PeerConnection) -> Iterator[None]:
         try:
             yield
         except ChainFault as fault:
             self._peers.drop(line, fault)
             raise _PeerDropped from None
 
-    def _common_height(self, lines: Sequence[Line]) -> int:
+    def _common_height(self, lines: Sequence[PeerConnection]) -> int:
         """Return the newest height of the best chain that all these peers have, and drop one that lags."""
-        newest = dict[Line, bytes]()
+        newest = dict[PeerConnection, bytes]()
         for line in lines:
             with self._asking(line):
                 newest[line] = self._sync_headers(line)
@@ -148,7 +148,7 @@ class Nodes(Headed):
         self._tips = {line: self._heads.height_of(newest[line]) or 0 for line in lines}
         return min(self._tips.values())
 
-    def _check_lag(self, line: Line, height: int | None) -> None:
+    def _check_lag(self, line: PeerConnection, height: int | None) -> None:
         if height is None or self._heads.height - height > _MOST_LAG:
             raise ChainFault(
                 f"{line.where}: it is more than {_MOST_LAG} blocks behind block {self._heads.height}, "
@@ -158,7 +158,7 @@ class Nodes(Headed):
         if lag > _NORMAL_LAG and self._peers.add() is not None:
             raise ChainFault(f"{line.where}: it is {lag} blocks behind")
 
-    def _sync_headers(self, line: Line) -> bytes:
+    def _sync_headers(self, line: PeerConnection) -> bytes:
         """Store a peer's new headers; return the hash of its newest block on the best chain, empty if unknown.
 
         A peer answers with nothing if its tip is in the locator. So the locator starts below our tip, and once more
@@ -170,7 +170,7 @@ class Nodes(Headed):
                 return newest
         return locator[0] if len(locator) == 1 else b""  # a chain that is shorter than the probe
 
-    def _fetch_headers(self, line: Line, locator: list[bytes]) -> bytes:
+    def _fetch_headers(self, line: PeerConnection, locator: list[bytes]) -> bytes:
         newest, height, start = b"", -1, locator
         while batch := line.ask(
             GetHeaders(PROTOCOL_VERSION, locator), "headers", HeadersMessage.parse
@@ -190,7 +190,7 @@ class Nodes(Headed):
             locator = [newest, *start]  # Bitcoin Core disconnects for more than 101 hashes
         return newest
 
-    def _sync_filter_heads(self, lines: Sequence[Line], tip: int) -> None:
+    def _sync_filter_heads(self, lines: Sequence[PeerConnection], tip: int) -> None:
         """Store a filter header for each block. The newest known one is compared again: its source may have lied."""
         first, restarted = self._heads.without_filter(), False
         first = max(self.first, tip if first is None else min(tip, first - 1))
@@ -213,7 +213,7 @@ class Nodes(Headed):
                 self._heads.forget_filter_heads()
                 first, restarted = self.first, True
 
-    def _filter_heads(self, line: Line, first: int, last: int, stop_hash: bytes) -> Sequence[bytes]:
+    def _filter_heads(self, line: PeerConnection, first: int, last: int, stop_hash: bytes) -> Sequence[bytes]:
         """Fetch the filter headers of these heights, preceded by the one before them."""
         with self._asking(line):
             reply = line.ask(
@@ -248,11 +248,11 @@ class Nodes(Headed):
             partial(self._filters_from, heights), lambda line: self._is_behind(line, heights[-1])
         )
 
-    def _filters_from(self, heights: range, line: Line) -> list[bytes]:
-        line.say(GetCFilters(BlockFilterType.BASIC, heights[0], self._heads.hash_at(heights[-1])))
+    def _filters_from(self, heights: range, line: PeerConnection) -> list[bytes]:
+        line.send(GetCFilters(BlockFilterType.BASIC, heights[0], self._heads.hash_at(heights[-1])))
         end, filters = time.monotonic() + _FILTERS_WAIT_S, []
         for height in heights:
-            message = line.hear("cfilter", wait_s=min(line.wait_s, end - time.monotonic()))
+            message = line.receive("cfilter", wait_s=min(line.wait_s, end - time.monotonic()))
             with believed(line.where):
                 reply = CFilter.parse(message.payload)
             before = self._heads.filter_head(height - 1) if height else bytes(32)
@@ -263,7 +263,7 @@ class Nodes(Headed):
         return filters
 
     def _fetch_blocks(self, heights: Sequence[int]) -> list[tuple[int, Sequence[Seen]]]:
-        def lacks(line: Line) -> str:
+        def lacks(line: PeerConnection) -> str:
             if line.is_pruned and self._heads.height - heights[0] >= _PRUNED_DEPTH:
                 return (
                     f"{line.where} is pruned and no longer serves block {heights[0]}; name an unpruned node"
@@ -272,19 +272,19 @@ class Nodes(Headed):
 
         return self._peers.first_answer(partial(self._blocks_from, heights), lacks)
 
-    def _blocks_from(self, heights: Sequence[int], line: Line) -> list[tuple[int, Sequence[Seen]]]:
+    def _blocks_from(self, heights: Sequence[int], line: PeerConnection) -> list[tuple[int, Sequence[Seen]]]:
         hashes = [self._heads.hash_at(height) for height in heights]
-        line.say(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
+        line.send(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
         blocks: list[tuple[int, Sequence[Seen]]] = []
         for height, block_hash in zip(heights, hashes, strict=True):
-            message = line.hear("block", "notfound", wait_s=_BLOCK_WAIT_S)
+            message = line.receive("block", "notfound", wait_s=_BLOCK_WAIT_S)
             if message.command == "notfound":
                 raise ChainFault(f"{line.where}: it no longer has block {height} (a pruned node?)")
             with believed(line.where):
                 blocks.append((height, transactions(message.payload, block_hash)))
         return blocks
 
-    def _is_behind(self, line: Line, height: int) -> str:
+    def _is_behind(self, line: PeerConnection, height: int) -> str:
         return (
             f"{line.where} does not have block {height} yet" if self._tips.get(line, height) < height else ""
         )
@@ -312,8 +312,8 @@ class Nodes(Headed):
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction; see `chain.broadcast`."""
 
-        def connect(address: Address) -> Line:
-            return Line(*address, self._network, relay=True, dialer=self._dialer)
+        def connect(address: Address) -> PeerConnection:
+            return PeerConnection(*address, self._network, relay=True, connector=self._connector)
 
         broadcast(raw, self._peers.addresses(), connect, self._reporter)
 

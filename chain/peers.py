@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import TypeVar
 
-from chain.connection import Address, ConnectionLost, Line
-from chain.connector import Dialer
+from chain.connection import Address, ConnectionLost, PeerConnection
+from chain.connector import Connector
 from chain.discovery import PublicPeers, is_seed_name, same_netgroup
 from chain.source import ChainFault, Reporter
 from taproot import Network
@@ -25,10 +25,14 @@ class Peers:
     """
 
     def __init__(
-        self, network: Network, places: Sequence[Address] | PublicPeers, dialer: Dialer, reporter: Reporter
+        self,
+        network: Network,
+        places: Sequence[Address] | PublicPeers,
+        connector: Connector,
+        reporter: Reporter,
     ) -> None:
-        self.lines: list[Line] = []
-        self._network, self._places, self._dialer, self._reporter = network, places, dialer, reporter
+        self.lines: list[PeerConnection] = []
+        self._network, self._places, self._connector, self._reporter = network, places, connector, reporter
         self._public = places if isinstance(places, PublicPeers) else None
         self._needed = 2 if isinstance(places, PublicPeers) else max(1, min(2, len(set(places))))
         self._remembered: set[Address] = set()
@@ -42,14 +46,14 @@ class Peers:
         self._faults: dict[Address, str] = {}
         self._unreported = ""
 
-    def required(self) -> list[Line]:
+    def required(self) -> list[PeerConnection]:
         """Return the connections, two at least unless one node is named alone; ChainFault if too few answer."""
         while len(self.lines) < self._needed:
             if self.add() is None:
                 raise self._exhausted()
         return list(self.lines)
 
-    def add(self) -> Line | None:
+    def add(self) -> PeerConnection | None:
         """Connect to one more peer; None if no address is left."""
         while (address := next(self._untried, None)) is not None:
             if not self._is_candidate(address):
@@ -76,8 +80,8 @@ class Peers:
             address[0]
         )  # which the seeds yield only a few times
 
-    def _connect(self, address: Address) -> Line:
-        line = Line(*address, self._network, dialer=self._dialer)
+    def _connect(self, address: Address) -> PeerConnection:
+        line = PeerConnection(*address, self._network, connector=self._connector)
         problem = "" if line.has_filters else f"{line.where}: {_NO_FILTERS}"
         if (
             self._public is not None
@@ -89,7 +93,7 @@ class Peers:
             raise ChainFault(problem)
         return line
 
-    def drop(self, line: Line, fault: ChainFault) -> None:
+    def drop(self, line: PeerConnection, fault: ChainFault) -> None:
         """Close a connection that failed. If it was only lost, its address is tried again after the others."""
         line.close()
         self.lines.remove(line)
@@ -104,7 +108,9 @@ class Peers:
             self._reporter.warn(f"{text}; leaving this peer")
             self._forget(line.address)
 
-    def first_answer(self, ask: Callable[[Line], _Answer], lacks: Callable[[Line], str]) -> _Answer:
+    def first_answer(
+        self, ask: Callable[[PeerConnection], _Answer], lacks: Callable[[PeerConnection], str]
+    ) -> _Answer:
         """Ask one peer after another for data that proves itself. `lacks` says why a peer cannot have it."""
         while (line := self._able(lacks)) is not None:
             try:
@@ -113,7 +119,7 @@ class Peers:
                 self.drop(line, fault)
         raise self._exhausted(*map(lacks, self.lines))
 
-    def _able(self, lacks: Callable[[Line], str]) -> Line | None:
+    def _able(self, lacks: Callable[[PeerConnection], str]) -> PeerConnection | None:
         return next((line for line in chain(list(self.lines), iter(self.add, None)) if not lacks(line)), None)
 
     def addresses(self) -> Iterator[Address]:
@@ -129,7 +135,7 @@ class Peers:
         for line in self.lines:
             if self._public is not None and line.address not in self._remembered:
                 self._remembered.add(line.address)
-                self._public.remember(line.address)
+                self._public.store(line.address)
 
     def disagreed(self) -> None:
         """Forget the connected peers: one of them lies, and nothing shows which."""

@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from chain.connector import Dialer
+from chain.connector import Connector
 
 if TYPE_CHECKING:
     from urllib.request import Request
@@ -16,19 +16,19 @@ if TYPE_CHECKING:
     from bitcoin_core_rpc import HttpTransport
 
 
-def transport_for(url: str, dialer: Dialer) -> HttpTransport:
+def transport_for(url: str, connector: Connector) -> HttpTransport:
     """Return the transport that reaches this URL: the library's own, unless its host needs the proxy."""
     from bitcoin_core_rpc import DEFAULT_MAX_BODY_SIZE, urlopen_transport
 
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     host, port = parts.hostname or "", parts.port or (443 if secure else 80)
-    if not dialer.proxy_for(host):
+    if not connector.proxy_for(host):
         return urlopen_transport
 
     def transport(request: Request, timeout_s: float) -> tuple[int, bytes]:
         with closing(HTTPConnection(host, port)) as connection:
-            connection.sock = dialer.connect(host, port, dialer.timeout_s(host, timeout_s))
+            connection.sock = connector.connect(host, port, connector.timeout_s(host, timeout_s))
             if secure:
                 connection.sock = ssl.create_default_context().wrap_socket(
                     connection.sock, server_hostname=host

@@ -8,7 +8,7 @@ import socket
 from collections.abc import Iterator
 
 from chain.connection import PORTS, Address
-from chain.connector import DIRECT, Dialer
+from chain.connector import DIRECT, Connector
 from taproot import Network
 
 SEEDS = {
@@ -30,21 +30,21 @@ _WITH_FILTERS = "x49."
 _PER_SEED = 6
 
 
-def found(network: Network, dialer: Dialer = DIRECT) -> Iterator[Address]:
+def found(network: Network, connector: Connector = DIRECT) -> Iterator[Address]:
     """Yield addresses of nodes that serve block filters. A seed is asked only when its turn comes.
 
     The seeds take turns, so that one operator does not choose both nodes that check each other.
     """
     seeds = secrets.SystemRandom().sample(SEEDS[network], len(SEEDS[network]))
-    answers = [_hosts(_WITH_FILTERS + seed, dialer) for seed in seeds]
+    answers = [_hosts(_WITH_FILTERS + seed, connector) for seed in seeds]
     for _ in range(_PER_SEED):
         for hosts in answers:
             if (host := next(hosts, None)) is not None:
                 yield host, PORTS[network]
 
 
-def _hosts(name: str, dialer: Dialer) -> Iterator[str]:
-    if dialer.proxy_for(name):
+def _hosts(name: str, connector: Connector) -> Iterator[str]:
+    if connector.proxy_for(name):
         yield from [name] * _PER_SEED  # the proxy resolves it, and connects to one of its nodes
         return
     try:

@@ -9,23 +9,23 @@ import time
 from hashlib import sha256
 
 from chain.connection import believed
-from chain.connector import DIRECT, Dialer, join_address
+from chain.connector import DIRECT, Connector, join_address
 from chain.source import ChainFault
 
 _MOST_BYTES = 64 * 1024 * 1024
 _WAIT_S = 10.0
 
 
-class TextLine:
+class TextConnection:
     """One connection. `pinned` is the SHA-256 of its certificate; without one an authority must vouch for it."""
 
     def __init__(
-        self, host: str, port: int, *, secure: bool, pinned: bytes = b"", dialer: Dialer = DIRECT
+        self, host: str, port: int, *, secure: bool, pinned: bytes = b"", connector: Connector = DIRECT
     ) -> None:
         self.where, self._heard = join_address(host, port), b""
-        self._wait_s = dialer.timeout_s(host, _WAIT_S)
+        self._wait_s = connector.timeout_s(host, _WAIT_S)
         try:
-            self._socket = dialer.connect(host, port, self._wait_s)
+            self._socket = connector.connect(host, port, self._wait_s)
         except OSError as error:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         with believed(self.where):
@@ -55,7 +55,7 @@ class TextLine:
             raise ChainFault(f"{self.where}: it has another certificate than the one named: {shown.hex()}")
         return made
 
-    def say(self, data: bytes) -> None:
+    def send(self, data: bytes) -> None:
         """Send it all."""
         with believed(self.where):
             self._socket.settimeout(self._wait_s)
@@ -67,7 +67,7 @@ class TextLine:
         with believed(self.where):
             return not (self._heard or held or select.select([self._socket], [], [], for_s)[0])
 
-    def hear(self, end: float) -> bytes:
+    def receive(self, end: float) -> bytes:
         """The next line; ChainFault when there is none by this time (monotonic)."""
         parts = [self._heard]
         size = len(self._heard)

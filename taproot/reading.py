@@ -66,7 +66,7 @@ further away would move the addresses that are watched out of everybody's sight.
 """
 
 
-class _Door(Struct, frozen=True):
+class _Entry(Struct, frozen=True):
     """Whose PSBT it must be, by which recovery leaf it spends, and how far ahead to look."""
 
     wallet: PublicWallet
@@ -101,7 +101,7 @@ def read_spend(
         PsbtRefused: with a code from `REFUSALS`.
     """
     document = read_document(psbt, SCRIPT_SIGNATURES if leaf is not None and leaf.is_multi else frozenset())
-    door = _Door(wallet, leaf, next_receive, next_change)
+    door = _Entry(wallet, leaf, next_receive, next_change)
     inputs, outputs = _read_all(door, document)
     with faults_refused("malformed", "psbt", "its lock times cannot be met together"):
         locktime = document.psbt.lock_time
@@ -125,7 +125,7 @@ def read_spend(
     )
 
 
-def _read_all(door: _Door, document: Document) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
+def _read_all(door: _Entry, document: Document) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
     frame = document.frame
     if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) > MOST_SWAPS:
         raise PsbtRefused("too-large", "psbt", f"it is about more than {MOST_SWAPS} swaps")
@@ -247,7 +247,7 @@ def _check_distinct(outpoints: tuple[bytes, ...]) -> None:
         seen.add(outpoint)
 
 
-def _read_input(door: _Door, index: int, one: PsbtIn, fields: Map) -> SpendInput:
+def _read_input(door: _Entry, index: int, one: PsbtIn, fields: Map) -> SpendInput:
     where = f"input {index}"
     assert one.witness_utxo is not None
     script = bytes(one.witness_utxo.script_pub_key.script)
@@ -264,7 +264,7 @@ def _read_input(door: _Door, index: int, one: PsbtIn, fields: Map) -> SpendInput
     )
 
 
-def _own_path(door: _Door, one: PsbtIn, script: bytes, where: str) -> WalletPath:
+def _own_path(door: _Entry, one: PsbtIn, script: bytes, where: str) -> WalletPath:
     path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
     if path is None:
         path = door.find(script)
@@ -296,7 +296,7 @@ def _check_leaves(wallet: PublicWallet, path: WalletPath, one: PsbtIn, where: st
             raise PsbtRefused("unknown-leaf", where, "it names a leaf that this wallet has not registered")
 
 
-def _read_output(door: _Door, index: int, one: PsbtOut) -> SpendOutput:
+def _read_output(door: _Entry, index: int, one: PsbtOut) -> SpendOutput:
     where = f"output {index}"
     assert one.script_pub_key is not None
     assert one.amount is not None
@@ -325,7 +325,7 @@ def _claims_wallet(wallet: PublicWallet, one: PsbtOut) -> bool:
     return claims_wallet(wallet, [*origins, *one.hd_key_paths.values()])
 
 
-def _check_claim(door: _Door, one: PsbtOut, script: bytes, where: str) -> WalletPath:
+def _check_claim(door: _Entry, one: PsbtOut, script: bytes, where: str) -> WalletPath:
     path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
     if path is None or door.wallet.script(path) != script:
         raise PsbtRefused("foreign-change", where, "it claims to be the wallet's own and is not")

@@ -10,7 +10,7 @@ from assent.cli.call import Call
 from cluster.errors import ClusterError
 from cluster.records.journal import note
 from cluster.records.log import Record
-from cluster.records.swaps import SwapKept
+from cluster.records.swaps import SwapRecord
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES
@@ -35,25 +35,25 @@ def records_of_swaps(told: list[bytes], wallet: Wallet, at_ms: int) -> Iterator[
     for terms in told:
         with suppress(NotProven):
             swap = read_swap(terms)
-            yield note(SwapKept(at_ms, swap.invoice.payment_hash, write_swap(swap)), wallet.wallet_id)
+            yield note(SwapRecord(at_ms, swap.invoice.payment_hash, write_swap(swap)), wallet.wallet_id)
 
 
-def give_client(told: list[bytes], wallet: Wallet, place: DataDir) -> None:
+def give_client(told: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
     """Keep them in a client's file of coins."""
-    from cluster.walletdb.database import Book
+    from cluster.walletdb.database import WalletDb
     from cluster.walletdb.swaps import Swaps
 
     if told:
-        with Book.opened(place, wallet) as book:
+        with WalletDb.opened(datadir, wallet) as book:
             Swaps(book).take(told)
 
 
-def clients_swaps(wallet: Wallet, place: DataDir) -> list[bytes]:
+def clients_swaps(wallet: Wallet, datadir: DataDir) -> list[bytes]:
     """The terms in a client's file of coins, the newest first; none where it has no file that opens."""
-    if place.coins_file(wallet.wallet_id).exists():
-        from cluster.walletdb.database import Book
+    if datadir.coins_file(wallet.wallet_id).exists():
+        from cluster.walletdb.database import WalletDb
         from cluster.walletdb.swaps import Swaps
 
-        with suppress(ClusterError), Book.opened(place, wallet) as book:
+        with suppress(ClusterError), WalletDb.opened(datadir, wallet) as book:
             return Swaps(book).terms()
     return []

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import time
 
-from assent._client.state import Purse
+from assent._client.state import SyncedWallet
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
 from cluster.errors import ChainError, one_line
-from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, Begun, State
+from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, PendingPayment, State
 from cluster.walletdb.states import OnChain
 
 __all__ = ["send", "send_signed"]
 
 
-def send_signed(found: Purse) -> None:
+def send_signed(found: SyncedWallet) -> None:
     """Send what an interrupted command left signed within the day; an older one may have been paid otherwise."""
     for begun in found.payments.unfinished():
         is_recent = begun.made_s > time.time() - ASKED_FOR_S
@@ -25,7 +25,7 @@ def send_signed(found: Purse) -> None:
                 found.call.output.talk(str(error) if str(error).startswith(txid) else f"{txid}: {error}")
 
 
-def send(found: Purse, begun: Begun) -> None:
+def send(found: SyncedWallet, begun: PendingPayment) -> None:
     """Broadcast a payment, also one that was broadcast before: nodes forget. ChainError without evidence."""
     payments, talk = found.payments, found.call.output.talk
     begun = payments.of(begun.txid) or begun  # as it stands now that it is signed
@@ -51,11 +51,11 @@ def send(found: Purse, begun: Begun) -> None:
     talk(f"broadcast: {begun.txid[::-1].hex()}")
 
 
-def _is_new(begun: Begun) -> bool:
+def _is_new(begun: PendingPayment) -> bool:
     return begun.state is State.ASKED or (begun.state, begun.why) == (State.SIGNED, NEVER_SENT)
 
 
-def _hand_over(found: Purse, begun: Begun, had_evidence: bool) -> None:
+def _hand_over(found: SyncedWallet, begun: PendingPayment, had_evidence: bool) -> None:
     raw, source = found.book.raw(begun.txid), found.online()
     assert raw is not None  # it was written down when it was signed
     if not had_evidence:
@@ -72,14 +72,14 @@ def _hand_over(found: Purse, begun: Begun, had_evidence: bool) -> None:
         raise
 
 
-def _check_invoices(found: Purse, raw: bytes) -> None:
+def _check_invoices(found: SyncedWallet, raw: bytes) -> None:
     """NotTaken for a lockup that comes too late: its coins would only wait for their refund."""
     locked = [one for script, _ in Seen.read(raw).pays for one in found.swaps.at(script)]
     if any(one.swap.invoice.expires_s <= time.time() for one in locked):
         raise NotTaken("its invoice has expired since it was signed, so it is not sent")
 
 
-def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
+def _unsent(found: SyncedWallet, begun: PendingPayment, fault: Exception) -> ChainError:
     """Explain a failed broadcast. Only a rejection at the first try ends the payment; its next try shares a coin."""
     if isinstance(fault, NoEvidence) or not _is_new(begun):
         return _in_doubt(begun, "is signed, but may not have reached the network", fault)
@@ -91,7 +91,7 @@ def _unsent(found: Purse, begun: Begun, fault: Exception) -> ChainError:
     return ChainError(f"{fault}; {stands}")
 
 
-def _in_doubt(begun: Begun, status: str, fault: Exception) -> ChainError:
+def _in_doubt(begun: PendingPayment, status: str, fault: Exception) -> ChainError:
     return ChainError(
         f"{begun.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
         "repeat the command, raise the fee with `assent bump --fee RATE`, or take it back with `assent cancel`"

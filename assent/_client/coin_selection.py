@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from assent._client.state import Purse
+from assent._client.state import SyncedWallet
 from assent._client.values import coin_of
 from cluster.errors import ChainError, UsageError
 from policy.profile.wording import sats
@@ -20,7 +20,7 @@ _UNIT_S = 512
 
 
 def drafted(
-    found: Purse, terms: Terms, paid: Sequence[Payment], named: str, meant: str, *, everything: bool
+    found: SyncedWallet, terms: Terms, paid: Sequence[Payment], named: str, meant: str, *, everything: bool
 ) -> Draft:
     """The transaction that is asked for.
 
@@ -57,7 +57,7 @@ def _named(text: str, free: dict[OutPoint, Coin]) -> set[OutPoint]:
 
 
 @contextmanager
-def enough(found: Purse, coins: Sequence[Coin]) -> Iterator[None]:
+def enough(found: SyncedWallet, coins: Sequence[Coin]) -> Iterator[None]:
     """Say in words what is missing where these do not pay."""
     try:
         yield
@@ -73,7 +73,7 @@ def enough(found: Purse, coins: Sequence[Coin]) -> Iterator[None]:
         ) from None
 
 
-def _ready(found: Purse, leaf: Leaf | None) -> list[Coin]:
+def _ready(found: SyncedWallet, leaf: Leaf | None) -> list[Coin]:
     """The free coins; by a recovery leaf those that it lets go already. ChainError when it lets none go."""
     free = found.free()
     if leaf is None or not free:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from assent._client.state import Purse
+from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from policy.profile.spend_words import HIGH_RATE
 from policy.profile.units import RATE, NotAQuantity
@@ -31,7 +31,7 @@ def check_dust(paid: Sequence[Payment]) -> None:
             )
 
 
-def terms_of(found: Purse, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
+def terms_of(found: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
     """At this rate, with change to the next address; ChainError without a line: the coins may be gone.
 
     For an `offline` device it is locked until the newest block: that device counts blocks by lock times.
@@ -55,7 +55,7 @@ def parse_rate(fee: str) -> int:
         raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
 
 
-def rate_of(found: Purse, fee: str, within: int) -> int:
+def rate_of(found: SyncedWallet, fee: str, within: int) -> int:
     """Return the fee rate (sat/kvB) that was given, or one from the newest blocks; never one that peers would drop."""
     least = found.least_rate_kvb()
     if fee:
@@ -78,7 +78,7 @@ def rate_of(found: Purse, fee: str, within: int) -> int:
     return rate
 
 
-def _too_low(found: Purse, least_kvb: int) -> ChainError:
+def _too_low(found: SyncedWallet, least_kvb: int) -> ChainError:
     return ChainError(
         f"{found.online().where} would drop a transaction below {rate_words(least_kvb)}, so nothing was signed; "
         f"give --fee {rate_words(least_kvb)} or more, or choose another backend with `assent chain use`"

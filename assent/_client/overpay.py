@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 
-from assent._client.state import Purse
+from assent._client.state import SyncedWallet
 from chain.source import Seen
 from cluster.errors import Refused
-from cluster.walletdb.payments import Begun, State
+from cluster.walletdb.payments import PendingPayment, State
 from policy.profile.wording import place, sats
 from taproot import CHANGE, Spend
 
 __all__ = ["refuse_overpayment"]
 
 
-def refuse_overpayment(found: Purse, begun: Begun, spend: Spend) -> None:
+def refuse_overpayment(found: SyncedWallet, begun: PendingPayment, spend: Spend) -> None:
     """Drop a bump or cancel that overpays, and raise Refused.
 
     It compares the transactions, not their intentions, and covers drafts that an earlier release stored.

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 from assent._client.broadcast import send
 from assent._client.overpay import refuse_overpayment
-from assent._client.session import ClientCall
-from assent._client.state import Purse
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
 from assent._client.verdicts import Verdicts
 from assent.cli.sign import ask
 from chain.source import Seen
@@ -19,7 +19,7 @@ from cluster.messages.kinds import NO_ID, Request
 from cluster.process.device_connection import now
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
-from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, TRIP_S, Begun, State, leaf_of
+from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, ROUND_TRIP_S, PendingPayment, State, leaf_of
 from cluster.walletdb.states import OnChain
 from policy.profile.spend_words import describe
 from taproot.choose import Draft
@@ -35,7 +35,9 @@ _IDLE_S = 60.0
 """After so long without a word a Bitcoin node or server may have hung up."""
 
 
-def begin(client: ClientCall, found: Purse, meant: str, draft: Draft, *, replaces: bytes = b"") -> Begun:
+def begin(
+    client: ClientSession, found: SyncedWallet, meant: str, draft: Draft, *, replaces: bytes = b""
+) -> PendingPayment:
     """Write a payment down, before anybody is asked."""
     psbt = found.proven(draft)
     txid = understood(client, found, psbt, leaf_of(meant)).spend.txid
@@ -43,7 +45,7 @@ def begin(client: ClientCall, found: Purse, meant: str, draft: Draft, *, replace
     return found.payments.begin(meant, psbt, txid, coins, replaces=replaces)
 
 
-def understood(client: ClientCall, found: Purse, psbt: bytes, leaf: str) -> Subject:
+def understood(client: ClientSession, found: SyncedWallet, psbt: bytes, leaf: str) -> Subject:
     """What a payment is about; UsageError when it makes no sense."""
     with _sense_made():
         return read_once(found.known.wallet, Request(psbt, "", NO_ID, None, leaf), client.party.part.identity)
@@ -57,7 +59,7 @@ def _sense_made() -> Iterator[None]:
         raise UsageError(f"this payment makes no sense: {bad}") from None
 
 
-def settle(client: ClientCall, found: Purse, begun: Begun, *, wait_s: float = 0) -> None:
+def settle(client: ClientSession, found: SyncedWallet, begun: PendingPayment, *, wait_s: float = 0) -> None:
     """Go on with a payment until it is in a block, or this long; then say how it stands.
 
     Raises:
@@ -89,7 +91,9 @@ def settle(client: ClientCall, found: Purse, begun: Begun, *, wait_s: float = 0)
         found.payments.move(begun.number, State.CONFIRMED)
 
 
-def carry(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wait_s: float) -> Verdicts:
+def carry(
+    client: ClientSession, found: SyncedWallet, begun: PendingPayment, subject: Subject, wait_s: float
+) -> Verdicts:
     """Have a payment signed and sent, as far as it is not; raises as `settle`."""
     verdicts = Verdicts(client.party.need_roster())
     if found.book.state(begun.txid) is OnChain.UNKNOWN:
@@ -112,7 +116,9 @@ _WORDS = {
 }
 
 
-def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wait_s: float) -> Verdicts:
+def _signed(
+    client: ClientSession, found: SyncedWallet, begun: PendingPayment, subject: Subject, wait_s: float
+) -> Verdicts:
     """Have the nodes sign, and write the transaction down before anything else."""
     before = client.asked_before(subject.spend)
     earlier = same_request(before, subject, now().wall_ms)
@@ -124,7 +130,7 @@ def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wa
         offline, timeout_s = found.payments.is_offline(begun), max(_LEAST_ASKED_S, int(wait_s))
         try:
             with _sense_made():
-                life_s = TRIP_S if offline else ASKED_FOR_S
+                life_s = ROUND_TRIP_S if offline else ASKED_FOR_S
                 view, verdicts = ask(client, subject, earlier, timeout_s, life_s, offline=offline)
         except Refused as refused:
             found.payments.move(begun.number, State.FAILED, str(refused))
@@ -137,11 +143,11 @@ def _signed(client: ClientCall, found: Purse, begun: Begun, subject: Subject, wa
     return verdicts
 
 
-def _followed(found: Purse, begun: Begun, end: float) -> tuple[Begun, OnChain]:
+def _followed(found: SyncedWallet, begun: PendingPayment, end: float) -> tuple[PendingPayment, OnChain]:
     """The transaction that stands for this payment, and how, at the latest at this time."""
     while True:
         stands = found.book.state(begun.txid)
-        other = found.payments.open(begun.intention) if stands is OnChain.REPLACED else None
+        other = found.payments.open(begun.payment_key) if stands is OnChain.REPLACED else None
         if other is not None and found.book.raw(other.txid):  # bumped, and mined as it was before
             begun, stands = other, found.book.state(other.txid)
         if stands is not OnChain.WAITING or time.monotonic() >= end:

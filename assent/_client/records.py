@@ -24,7 +24,7 @@ def sense_made_of(party: Party) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        raise StateError(f"{party.place.database}: {error}") from None
+        raise StateError(f"{party.datadir.database}: {error}") from None
 
 
 def wallet_of(book: WalletBook, name: str) -> Proposed:

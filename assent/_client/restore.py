@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from assent._client.session import ClientCall
-from assent._client.state import Purse
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
 from cluster.requests.subject import Subject
 from cluster.walletdb.payments import meant_by, paying
 from taproot import Payment
 
-__all__ = ["remember"]
+__all__ = ["store"]
 
 
-def remember(client: ClientCall, found: Purse) -> None:
+def store(client: ClientSession, found: SyncedWallet) -> None:
     """Where the wallet's file was lost, this client's records still tell what it asked for and may yet be mined."""
     if not found.payments.is_empty:
         return
@@ -20,7 +20,7 @@ def remember(client: ClientCall, found: Purse) -> None:
     for paid in (output for one in subjects for output in one.spend.outputs):
         if paid.swap is not None:
             found.swaps.keep(paid.swap, paid.amount_sats)
-    found.payments.remember(
+    found.payments.store(
         (_meant(one), one.psbt, one.spend.txid, [coin.outpoint for coin in one.spend.inputs])
         for one in subjects
     )

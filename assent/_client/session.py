@@ -11,16 +11,16 @@ from assent.cli.call import Call
 from cluster.devices.asked import Asked, asked_before
 from cluster.devices.wallet_book import WalletBook
 from cluster.keys.seed import LineKeys
-from cluster.process.device_connection import ClientLine
+from cluster.process.device_connection import ClientConnection
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 from taproot import Spend
 
-__all__ = ["ClientCall", "as_client", "requests_for"]
+__all__ = ["ClientSession", "as_client", "requests_for"]
 
 
 @dataclass(frozen=True, slots=True)
-class ClientCall:
+class ClientSession:
     """A client's command at work."""
 
     call: Call
@@ -36,9 +36,9 @@ class ClientCall:
         """As the function of this name."""
         return requests_for(self.party, self.book, coins)
 
-    def line(self) -> ClientLine:
+    def line(self) -> ClientConnection:
         """Dial the coordinator."""
-        return ClientLine(self.party, self.keys, self.book)
+        return ClientConnection(self.party, self.keys, self.book)
 
 
 def requests_for(party: Party, book: WalletBook, coins: Iterable[bytes]) -> list[Asked]:
@@ -48,17 +48,17 @@ def requests_for(party: Party, book: WalletBook, coins: Iterable[bytes]) -> list
 
 
 @contextmanager
-def as_client(call: Call, *, pays: bool = False) -> Iterator[ClientCall]:
+def as_client(call: Call, *, pays: bool = False) -> Iterator[ClientSession]:
     """The client's data directory, locked and unlocked, while the block runs; others may work there while it waits.
 
     Where it only `pays`, an unlocked terminal needs no passphrase (`assent unlock`).
     """
-    with opened(call.place("client"), "client") as party:
+    with opened(call.locate("client"), "client") as party:
         party.need_roster()
         keys: LineKeys | None = None
         if call.passphrase.asks:
             party.leave()
-            keys = lent_keys(party.place, party.part.identity) if pays else None
-        keys = keys or party.keys(call.unlock(party.place))
+            keys = lent_keys(party.datadir, party.part.identity) if pays else None
+        keys = keys or party.keys(call.unlock(party.datadir))
         party.enter()
-        yield ClientCall(call, party, keys, book_of(party))
+        yield ClientSession(call, party, keys, book_of(party))

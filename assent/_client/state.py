@@ -19,7 +19,7 @@ from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Book, Held
+from cluster.walletdb.database import Held, WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.walletdb.payments import Payments
 from cluster.walletdb.swaps import Offered, Swaps
@@ -27,7 +27,7 @@ from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
-__all__ = ["Known", "Purse", "known_wallet", "purse"]
+__all__ = ["Known", "SyncedWallet", "known_wallet", "synced_wallet"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,26 +47,26 @@ class Known:
         return cls(wallet, (max(receive, proposed.next_address), change), proposed.made_ms // 1000)
 
 
-def known_wallet(place: DataDir, name: str) -> Known:
+def known_wallet(datadir: DataDir, name: str) -> Known:
     """The wallet of this name, or the only one, at whatever machine this is."""
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             return Known.of(wallet_of(book_of(party), name))
-    wallet, _ = shown_wallet(place, name)
+    wallet, _ = shown_wallet(datadir, name)
     return Known(wallet, wallet.next_indexes)
 
 
 @dataclass(slots=True)
-class Purse:
+class SyncedWallet:
     """A wallet's book, and the line to the chain while there is one; `trouble` says why not."""
 
     call: Call
     known: Known
-    book: Book
+    book: WalletDb
     payments: Payments
     labels: Labels
     swaps: Swaps
-    dial: Callable[[], Source]
+    connect: Callable[[], Source]
     reporter: Reporter
     source: Source | None = None
     trouble: str = ""
@@ -76,7 +76,7 @@ class Purse:
         """Read what is new on the chain; what was known stays where it cannot be reached."""
         try:
             if self.source is None:
-                self.source = self.dial()
+                self.source = self.connect()
             progress = partial(self.reporter.progress, Step.BLOCKS)
             self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
             self.trouble = ""
@@ -134,18 +134,20 @@ class Purse:
 
 
 @contextmanager
-def purse(call: Call, place: DataDir, known: Known, party: Party | None = None) -> Iterator[Purse]:
+def synced_wallet(
+    call: Call, datadir: DataDir, known: Known, party: Party | None = None
+) -> Iterator[SyncedWallet]:
     """Open a wallet's book, and follow the chain; other commands may work with the party's records meanwhile."""
-    config, reporter = read_config(place), SyncProgress(call.output.talk)
-    book = Book(place.coins_file(known.wallet.wallet_id), known.wallet.public)
-    found = Purse(
+    config, reporter = read_config(datadir), SyncProgress(call.output.talk)
+    book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
+    found = SyncedWallet(
         call,
         known,
         book,
         Payments(book),
         Labels(book),
         Swaps(book),
-        lambda: reach(place.headers_file, config.network, config.chain, config.socks, reporter),
+        lambda: reach(datadir.headers_file, config.network, config.chain, config.socks, reporter),
         reporter,
     )
     try:

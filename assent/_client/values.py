@@ -18,7 +18,7 @@ __all__ = [
     "duration_s",
     "gatherer_of",
     "payee_of",
-    "said_yes",
+    "confirmed_by_user",
     "script_of",
     "until_ms",
 ]
@@ -31,7 +31,7 @@ _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def said_yes(question: str) -> bool:
+def confirmed_by_user(question: str) -> bool:
     """Whether the person at the terminal types `yes` or `y`."""
     answer: str = click.prompt(question, default="no", show_default=False, err=True)
     return answer.strip().lower() in {"yes", "y"}

@@ -19,7 +19,7 @@ from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
 
-__all__ = ["Verdicts", "decided", "outcome_error", "say_used", "tell_news"]
+__all__ = ["Verdicts", "decided", "outcome_error", "send_used", "report_news"]
 
 _SAID = {
     Decision.APPROVE: "approves",
@@ -157,7 +157,7 @@ class Verdicts:
         ]
 
 
-def tell_news(output: Output, verdicts: Verdicts, view: SigningView) -> None:
+def report_news(output: Output, verdicts: Verdicts, view: SigningView) -> None:
     """Say what has changed; the number, where an owner must type it; and what helps a node that waits for its peers."""
     for told in verdicts.news(view):
         output.talk(f"  {told}")
@@ -207,7 +207,7 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
     return NoQuorum(f"no quorum: {why}; {again}")
 
 
-def say_used(code: str) -> str:
+def send_used(code: str) -> str:
     """What helps where a coin or change is further ahead than this device looks; nothing for other codes."""
     return f"; if so many addresses were used, say so: {_SAY_USED[code]}" if code in _SAY_USED else ""
 

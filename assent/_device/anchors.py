@@ -29,7 +29,7 @@ _SAME_DISK = (
 )
 
 
-def new_anchor(path: str, role: str, place: DataDir) -> str:
+def new_anchor(path: str, role: str, datadir: DataDir) -> str:
     """Where a new node's anchor is to be, "" for none; UsageError or StateError where none can be."""
     if not path:
         return ""
@@ -37,29 +37,29 @@ def new_anchor(path: str, role: str, place: DataDir) -> str:
         raise UsageError("only a node has an anchor: --anchor is for --role node")
     check_anchor_path(path)
     anchor = Path(os.path.normpath(path))
-    if place.path.absolute() in anchor.parents:
+    if datadir.path.absolute() in anchor.parents:
         raise UsageError("--anchor: not inside the data directory, with which it would be put back")
     check_anchor_place(anchor)
     return str(anchor)
 
 
-def anchor_beside(place: DataDir) -> str:
+def anchor_beside(datadir: DataDir) -> str:
     """A new file for an anchor beside a node's records, where `assent start` has it; "" where none can be.
 
     An anchor that lies there is left alone: it belongs to earlier records, which may only have been moved away.
     """
-    names = (f"{place.network}{f'-{number}' if number > 1 else ''}.anchor" for number in count(1))
-    free = next(name for name in names if not os.path.lexists(place.root / name))
+    names = (f"{datadir.network}{f'-{number}' if number > 1 else ''}.anchor" for number in count(1))
+    free = next(name for name in names if not os.path.lexists(datadir.root / name))
     try:
-        return new_anchor(str(place.root.absolute() / free), "node", place)
+        return new_anchor(str(datadir.root.absolute() / free), "node", datadir)
     except (StateError, UsageError):
         return ""
 
 
-def anchor_command(anchor: str, place: DataDir) -> str:
+def anchor_command(anchor: str, datadir: DataDir) -> str:
     """What to type so that a node without an anchor writes this one, once its records are vouched for."""
     setting = f"anchor: {json.dumps(anchor, ensure_ascii=False)}"
-    return f"echo {shlex.quote(setting)} >> {shlex.quote(str(place.config_file))}"
+    return f"echo {shlex.quote(setting)} >> {shlex.quote(str(datadir.config_file))}"
 
 
 def check_anchor_path(path: str) -> None:
@@ -83,9 +83,9 @@ def anchored(config: Config, seed: Seed) -> Iterator[None]:
         raise
 
 
-def anchor_advice(config: Config, place: DataDir) -> str:
+def anchor_advice(config: Config, datadir: DataDir) -> str:
     """What a node's owner should know of its anchor, in a line; "" where it is as it should be."""
     if not config.anchor:
         return _NONE
-    same = os.stat(Path(config.anchor).parent).st_dev == os.stat(place.path).st_dev
+    same = os.stat(Path(config.anchor).parent).st_dev == os.stat(datadir.path).st_dev
     return _SAME_DISK if same else ""

@@ -15,7 +15,7 @@ from cluster.admin.replies import AddressesSaid
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.records.journal import AddressKept, UsedKept
+from cluster.records.journal import AddressRecord, UsedRecord
 from cluster.storage.datadir import DataDir
 from taproot import RECEIVE, PublicWallet, WalletPath
 
@@ -41,27 +41,27 @@ def address(
     """Show a receiving address. None is shown before every owner has confirmed a copy of the backup."""
     if new and index is not None:
         raise UsageError("--new and --index do not go together")
-    place = call.place("" if used or used_change else "client")
-    role = read_config(place).role
+    datadir = call.locate("" if used or used_change else "client")
+    role = read_config(datadir).role
     if used or used_change:
         if new or index is not None:
             raise UsageError("--used is a command of its own: give --new or --index after it")
-        _say_used(call, place, role, wallet, (used or 0, used_change or 0))
+        _send_used(call, datadir, role, wallet, (used or 0, used_change or 0))
         return
     if role == "client":
-        shown, at = client_address(place, wallet, new=new, index=index)
+        shown, at = client_address(datadir, wallet, new=new, index=index)
     else:
         if new:
             raise UsageError("--new: only a client hands out new addresses; at a node give --index")
-        found, _, known = running_wallet(place, wallet)
+        found, _, known = running_wallet(datadir, wallet)
         at = found.next_receive if index is None else index
         shown = _address(known.public, at, found.next_receive)
     call.output.give({"address": shown, "index": at, "branch": RECEIVE}, shown)
 
 
-def client_address(place: DataDir, name: str, *, new: bool, index: int | None) -> tuple[str, int]:
+def client_address(datadir: DataDir, name: str, *, new: bool, index: int | None) -> tuple[str, int]:
     """An address of a client's wallet and its index: a new one, the last one, or the one of this index."""
-    with opened(place, "client") as party:
+    with opened(datadir, "client") as party:
         proposed = wallet_of(book_of(party), name)
         wallet = finished(proposed.wallet)
         if index is None:  # another client may have used more than this one gave out
@@ -69,7 +69,9 @@ def client_address(place: DataDir, name: str, *, new: bool, index: int | None) -
             index = unused if new or not proposed.next_address else proposed.next_address - 1
         shown = _address(wallet.public, index, wallet.next_receive)
         if index >= proposed.next_address:
-            party.remember(AddressKept(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
+            party.append_records(
+                AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id
+            )
     return shown, index
 
 
@@ -83,15 +85,15 @@ def _address(public: PublicWallet, index: int, next_receive: int) -> str:
     return public.address(WalletPath(RECEIVE, index))
 
 
-def _say_used(call: Call, place: DataDir, role: str, name: str, used: tuple[int, int]) -> None:
+def _send_used(call: Call, datadir: DataDir, role: str, name: str, used: tuple[int, int]) -> None:
     """Move the window in which coins are looked for: at a client for itself, at a node by its owner's proven word."""
     if role == "client":
-        said = _client_used(place, name, used)
+        said = _client_used(datadir, name, used)
     elif role == "node":
         request = {"do": "use-addresses", "wallet": name, "next_receive": used[0], "next_change": used[1]}
-        said = proven(call, place, request, AddressesSaid)
+        said = proven(call, datadir, request, AddressesSaid)
     else:
-        raise ConfigError(f"{place.path}: a {role} hears of used addresses from the nodes")
+        raise ConfigError(f"{datadir.path}: a {role} hears of used addresses from the nodes")
     call.output.talk("Say the same at the other nodes and clients of this wallet.")
     call.output.talk(
         "A program that watches it must look as far: Bitcoin Core with "
@@ -102,13 +104,13 @@ def _say_used(call: Call, place: DataDir, role: str, name: str, used: tuple[int,
     call.output.give(said, text)
 
 
-def _client_used(place: DataDir, name: str, used: tuple[int, int]) -> AddressesSaid:
-    with opened(place, "client") as party:
+def _client_used(datadir: DataDir, name: str, used: tuple[int, int]) -> AddressesSaid:
+    with opened(datadir, "client") as party:
         wallet = finished(wallet_of(book_of(party), name).wallet)
         try:
             wallet = wallet.said_used(*used)
         except ValueError as error:
             raise UsageError(str(error)) from None
-        entry = UsedKept(time.time_ns() // 1_000_000, *wallet.next_indexes)
-        party.remember(entry, wallet_id=wallet.wallet_id)
+        entry = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
+        party.append_records(entry, wallet_id=wallet.wallet_id)
     return addresses_said(wallet)

@@ -7,7 +7,7 @@ import time
 import click
 from msgspec.structs import replace
 
-from assent._client.values import said_yes
+from assent._client.values import confirmed_by_user
 from assent.cli.asking import ask, hex_prefix, proven
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import foreign, words_table
@@ -43,9 +43,9 @@ _HELPS = {
 @common
 def pending(call: Call) -> None:
     """Show what waits for this node's owner, with the words of each proposed wallet."""
-    place = call.place()
+    datadir = call.locate()
     waiting = [
-        _with_words(about) for about in ask(place, {"do": "pending"}, dict[str, list[Matter]])["pending"]
+        _with_words(about) for about in ask(datadir, {"do": "pending"}, dict[str, list[Matter]])["pending"]
     ]
     call.output.give(
         {"pending": waiting},
@@ -64,12 +64,12 @@ def pending(call: Call) -> None:
 @click.argument("subject", metavar="ID")
 def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) -> None:
     """Say yes to the request or proposed wallet ID (at least 8 hex digits of it)."""
-    place = call.place()
-    if read_config(place).role == "person":
+    datadir = call.locate()
+    if read_config(datadir).role == "person":
         _as_person(call, subject, gatherer, yes=True, sure=yes)
         return
     _no_gatherer(gatherer)
-    about = _with_words(_find(place, subject))
+    about = _with_words(_find(datadir, subject))
     call.output.talk(_shown(about))
     if not yes and call.passphrase.asks:
         question = (
@@ -77,24 +77,24 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
             if isinstance(about, WalletProposed)
             else "Type yes"
         )
-        if not said_yes(question):
+        if not confirmed_by_user(question):
             raise Refused("not approved; nothing was changed")
     if isinstance(about, RequestShown) and about.number and not number and call.passphrase.asks:
         number = click.prompt("The number that the asking device shows", err=True).strip()
     answer = {"do": "answer", "id": about.id, "yes": True, "number": number}
-    reply = _unlocked(call, place, about, answer) or proven(call, place, answer, AnswerTaken)
+    reply = _unlocked(call, datadir, about, answer) or proven(call, datadir, answer, AnswerTaken)
     _answered(call, reply, "approved")
 
 
-def _unlocked(call: Call, place: DataDir, about: Matter, answer: Found) -> AnswerTaken | None:
+def _unlocked(call: Call, datadir: DataDir, about: Matter, answer: Found) -> AnswerTaken | None:
     """What the node says to a yes from an unlocked terminal; None where it wants the passphrase."""
     token = (
-        kept_token(place)
+        kept_token(datadir)
         if isinstance(about, RequestShown) and about.unlocked and call.passphrase.asks
         else ""
     )
     try:
-        return ask(place, {**answer, "token": token}, AnswerTaken) if token else None
+        return ask(datadir, {**answer, "token": token}, AnswerTaken) if token else None
     except AuthenticationError:
         return None
 
@@ -106,13 +106,13 @@ def _unlocked(call: Call, place: DataDir, about: Matter, answer: Found) -> Answe
 @click.argument("subject", metavar="ID")
 def refuse(call: Call, *, subject: str, gatherer: str) -> None:
     """Say no to the request or proposed wallet ID (at least 8 hex digits of it); a person's no is signed."""
-    place = call.place()
-    if read_config(place).role == "person":
+    datadir = call.locate()
+    if read_config(datadir).role == "person":
         _as_person(call, subject, gatherer, yes=False, sure=True)
         return
     _no_gatherer(gatherer)
-    about = _find(place, subject)
-    reply = ask(place, {"do": "answer", "id": about.id, "yes": False}, AnswerTaken)
+    about = _find(datadir, subject)
+    reply = ask(datadir, {"do": "answer", "id": about.id, "yes": False}, AnswerTaken)
     _answered(call, reply, "refused")
 
 
@@ -139,25 +139,25 @@ def clock() -> None:
 @click.option("--yes", is_flag=True, help="Do not ask (for scripts).")
 def clock_confirm(call: Call, *, yes: bool) -> None:
     """Tell the node that its wall clock is right, so that budgets may go by it again."""
-    place = call.place()
+    datadir = call.locate()
     shown = time.strftime("%Y-%m-%d %H:%M:%S %Z")
     call.output.talk(f"the clock of this machine says {shown}")
-    others = ask(place, {"do": "status"}, NodeStatus).clocks_say
+    others = ask(datadir, {"do": "status"}, NodeStatus).clocks_say
     if others:
         call.output.talk(f"but {others}")
     if not yes and call.passphrase.asks and not click.confirm("Is that right?", err=True):
         raise Refused("not confirmed; nothing was changed")
-    reply = proven(call, place, {"do": "confirm-clock"}, dict[str, int])
+    reply = proven(call, datadir, {"do": "confirm-clock"}, dict[str, int])
     call.output.give(reply, f"confirmed: {shown}")
 
 
 # What the node said.
 
 
-def _find(place: DataDir, prefix: str) -> Matter:
+def _find(datadir: DataDir, prefix: str) -> Matter:
     """The one thing whose id starts so; UsageError for none, or more than one."""
     wanted = hex_prefix(prefix, "assent pending")
-    found = ask(place, {"do": "find", "prefix": wanted}, dict[str, list[Matter]])["found"]
+    found = ask(datadir, {"do": "find", "prefix": wanted}, dict[str, list[Matter]])["found"]
     if not found:
         raise UsageError(f"nothing of id {wanted} is known to this node; `assent pending` shows what waits")
     if len(found) > 1:

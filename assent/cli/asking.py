@@ -20,17 +20,17 @@ Answer = TypeVar("Answer")
 Sign = Callable[[bytes], bytes]
 
 
-def ask_node(place: DataDir, request: Found, timeout_s: float = 30.0) -> Found:
+def ask_node(datadir: DataDir, request: Found, timeout_s: float = 30.0) -> Found:
     """Ask the process that runs on this data directory; ConfigError when it is a client's, which has none."""
-    role = read_config(place).role
+    role = read_config(datadir).role
     if role not in {"node", "coordinator"}:
-        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and no process runs for it")
-    return control_call(place.control_socket, request, timeout_s)
+        raise ConfigError(f"{datadir.path}: this is a {role}'s data directory, and no process runs for it")
+    return control_call(datadir.control_socket, request, timeout_s)
 
 
-def ask(place: DataDir, request: Found, answer: type[Answer], timeout_s: float = 30.0) -> Answer:
+def ask(datadir: DataDir, request: Found, answer: type[Answer], timeout_s: float = 30.0) -> Answer:
     """Ask the process that runs on this data directory; PeerError when its answer is not of this type."""
-    return understood(ask_node(place, request, timeout_s), answer)
+    return understood(ask_node(datadir, request, timeout_s), answer)
 
 
 def understood(reply: Found, answer: type[Answer]) -> Answer:
@@ -42,32 +42,34 @@ def understood(reply: Found, answer: type[Answer]) -> Answer:
 
 
 def proven(
-    call: Call, place: DataDir, request: Found, answer: type[Answer], sign: Sign | None = None
+    call: Call, datadir: DataDir, request: Found, answer: type[Answer], sign: Sign | None = None
 ) -> Answer:
     """Ask for what only the owner may: their identity key, or `sign` of `owner_of`, signs the request."""
-    sign = sign or owner_of(call, place)
-    challenge = ask_node(place, {"do": "challenge"})["challenge"]
+    sign = sign or owner_of(call, datadir)
+    challenge = ask_node(datadir, {"do": "challenge"})["challenge"]
     from cluster.admin.proofs import proof_of
 
-    return ask(place, proof_of({**request, "challenge": challenge}, sign), answer)
+    return ask(datadir, proof_of({**request, "challenge": challenge}, sign), answer)
 
 
-def owner_of(call: Call, place: DataDir) -> Sign:
+def owner_of(call: Call, datadir: DataDir) -> Sign:
     """What signs for the owner of a running node: the passphrase is asked for, and opens the seed, once."""
-    role = read_config(place).role
+    role = read_config(datadir).role
     if role != "node":
-        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and this command is for a node")
-    ask_node(place, {"do": "challenge"})  # before the passphrase is asked for: does the node run at all?
-    seed = call.unlock(place)
-    identity = seed.keys(place.network).identity()
+        raise ConfigError(
+            f"{datadir.path}: this is a {role}'s data directory, and this command is for a node"
+        )
+    ask_node(datadir, {"do": "challenge"})  # before the passphrase is asked for: does the node run at all?
+    seed = call.unlock(datadir)
+    identity = seed.keys(datadir.network).identity()
     seed.wipe()
     return identity.sign
 
 
-def runs(place: DataDir) -> bool:
+def runs(datadir: DataDir) -> bool:
     """Whether a node works on this data directory."""
     try:
-        ask_node(place, {"do": "policy"})
+        ask_node(datadir, {"do": "policy"})
     except StateError:
         return False
     return True

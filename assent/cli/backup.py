@@ -13,7 +13,7 @@ from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_fil
 from assent._client.records import book_of, wallet_of
 from assent.cli.asking import ask
 from assent.cli.call import Call, common
-from assent.cli.doctor import remember_copy
+from assent.cli.doctor import store_copy
 from assent.cli.output import words_table
 from cluster.admin.replies import BackupFile, Copied
 from cluster.devices.taking import taken
@@ -56,8 +56,8 @@ def backup() -> None:
 @click.option("--qr", is_flag=True, help="As QR codes: PNG files beside --out, else in the terminal.")
 def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     """Show the backup of a wallet. It is not secret, but whoever reads it learns every address."""
-    place = call.place()
-    name, stage, file = backup_file(place, wallet)
+    datadir = call.locate()
+    name, stage, file = backup_file(datadir, wallet)
     parts = qr_parts(read_backup(file)[0]) if qr else ()
     written: list[str] = []
     if out is not None:
@@ -91,21 +91,21 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
 @click.argument("file", type=click.Path(path_type=Path))
 def backup_check(call: Call, *, file: Path) -> None:
     """Check a copy of a backup; a running node then acknowledges the wallet, and a client without it takes it."""
-    place = call.place()
+    datadir = call.locate()
     found, wallet = read_backup_file(file)
     swaps = swaps_of_file(call, file)
-    role, stage = read_config(place).role, "verified"
+    role, stage = read_config(datadir).role, "verified"
     if role == "client":
-        name = _take(place, file, found, wallet)
-        give_client(swaps, wallet, place)
+        name = _take(datadir, file, found, wallet)
+        give_client(swaps, wallet, datadir)
         if name != wallet.charter.name:
             call.output.talk(f"another wallet here has its name: this one is called {name}")
     else:
-        check_copy(file, found, read_backup(backup_file(place, wallet.charter.name)[2])[0])
+        check_copy(file, found, read_backup(backup_file(datadir, wallet.charter.name)[2])[0])
     if role == "node":
         shown = {"wallet_id": wallet.wallet_id.hex(), "acknowledgement": wallet.acknowledgement.hex()}
-        stage = ask(place, {"do": "copy", **shown}, Copied).stage
-        remember_copy(place, wallet.wallet_id.hex(), file)
+        stage = ask(datadir, {"do": "copy", **shown}, Copied).stage
+        store_copy(datadir, wallet.wallet_id.hex(), file)
     words = match_words("wallet", found.recovery_data)
     call.output.talk("the copy is whole. The wallet's words, to be compared with every other owner:")
     call.output.talk(words_table(words))
@@ -122,9 +122,9 @@ def backup_check(call: Call, *, file: Path) -> None:
     )
 
 
-def _take(place: DataDir, path: Path, found: Backup, wallet: Wallet) -> str:
+def _take(datadir: DataDir, path: Path, found: Backup, wallet: Wallet) -> str:
     """A client that has no such wallet has it from here on, under this name."""
-    with opened(place, "client") as party:
+    with opened(datadir, "client") as party:
         party.need_roster()
         book = book_of(party)
         for kept in book.wallets.values():
@@ -162,18 +162,18 @@ def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
         raise ConfigError(f"{path}: {error}") from None
 
 
-def backup_file(place: DataDir, name: str) -> tuple[str, str, bytes]:
+def backup_file(datadir: DataDir, name: str) -> tuple[str, str, bytes]:
     """The name, stage and backup of a wallet, as a client keeps it or a running node or coordinator gives it."""
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             book = book_of(party)
             if not name and len(book.wallets) > 1:
                 raise UsageError(f"say which wallet: {', '.join(book.wallets)}")
             found = wallet_of(book, name)
             called = name or next(iter(book.wallets))
-            swaps = [] if found.wallet is None else clients_swaps(found.wallet, place)
+            swaps = [] if found.wallet is None else clients_swaps(found.wallet, datadir)
             return called, found.stage, write_backup(clients_backup(party, book, found), found.made_ms, swaps)
-    reply = ask(place, {"do": "backup", "wallet": name}, BackupFile)
+    reply = ask(datadir, {"do": "backup", "wallet": name}, BackupFile)
     return reply.wallet, reply.stage, reply.file.encode()
 
 

@@ -90,24 +90,24 @@ class Call(Struct, frozen=True):
     network: str | None
     passphrase: PassphraseSource = PassphraseSource()
 
-    def place(self, role: str = "") -> DataDir:
+    def locate(self, role: str = "") -> DataDir:
         """The data directory that is meant; StateError or UsageError when there is none, or more than one.
 
         On a device that `assent start` made, a command for its coordinator or client (`role`) finds that one below the
         node's.
         """
-        found = self._place()
+        found = self._locate()
         below = found.beside(role)
         if not role or not below.config_file.exists():
             return found
         below.open()
         return below
 
-    def _place(self) -> DataDir:
+    def _locate(self) -> DataDir:
         if self.network is not None:
-            place = DataDir.locate(self.datadir, self.network)
-            place.open()
-            return place
+            datadir = DataDir.locate(self.datadir, self.network)
+            datadir.open()
+            return datadir
         root = DataDir.locate(self.datadir, NETWORKS[0]).root
         found = [name for name in NETWORKS if (root / name / "config.yaml").exists()]
         if not found:
@@ -118,22 +118,22 @@ class Call(Struct, frozen=True):
             raise UsageError(
                 f"{root}: there are several networks ({', '.join(found)}); name one with --network"
             )
-        place = DataDir(root, found[0])
-        place.open()
-        return place
+        datadir = DataDir(root, found[0])
+        datadir.open()
+        return datadir
 
-    def place_if_any(self, role: str = "") -> DataDir | None:
+    def locate_if_any(self, role: str = "") -> DataDir | None:
         """As `place`; None where there is no data directory and nobody named one."""
         networks = NETWORKS if self.network is None else (self.network,)
         if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
             return None
-        return self.place(role)
+        return self.locate(role)
 
-    def unlock(self, place: DataDir) -> Seed:
+    def unlock(self, datadir: DataDir) -> Seed:
         """The seed, opened with the owner's passphrase; at a terminal a wrong one may be corrected, after a wait."""
-        return self.open_seed(place)[1]
+        return self.open_seed(datadir)[1]
 
-    def open_seed(self, place: DataDir) -> tuple[bytes, Seed]:
+    def open_seed(self, datadir: DataDir) -> tuple[bytes, Seed]:
         """As `unlock`, with the passphrase, for a command that starts processes which need it too."""
         from cluster.process.party import unseal_seed
 
@@ -141,7 +141,7 @@ class Call(Struct, frozen=True):
         while True:
             try:
                 passphrase = self.passphrase.read()
-                return passphrase, unseal_seed(place, passphrase)
+                return passphrase, unseal_seed(datadir, passphrase)
             except WrongPassphrase as wrong:
                 if not self.passphrase.asks or tried == TRIES:
                     raise

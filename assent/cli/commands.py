@@ -145,7 +145,7 @@ def run(arguments: Sequence[str]) -> int:
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")  # no file name and no locale may end a command
     try:
-        _check_house(arguments)
+        _check_ownership(arguments)
         left = _assent.main(arguments, prog_name="assent", standalone_mode=False, obj=output)
     except ClusterError as error:
         return report_error(output, error)
@@ -170,7 +170,7 @@ def run(arguments: Sequence[str]) -> int:
     return left if isinstance(left, int) else 0  # a command that leaves with a code gives it back here
 
 
-def _check_house(arguments: Sequence[str]) -> None:
+def _check_ownership(arguments: Sequence[str]) -> None:
     if not arguments or arguments[0] in {"-h", "--help", "--version"} or "--help" in arguments:
         return
     from cluster.process.ownership import ownership_fault

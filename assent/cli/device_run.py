@@ -34,9 +34,9 @@ def device_run(call: Call) -> None:
 
     Each is a process of its own: the coordinator, which strangers reach, never has the node's share.
     """
-    place = call.place()
-    parties = _parties(place)
-    passphrase = _passphrase(call, place)
+    datadir = call.locate()
+    parties = _parties(datadir)
+    passphrase = _passphrase(call, datadir)
     secrets = [_secret(role, party, passphrase) for role, party in parties]
     running = [
         started(
@@ -53,7 +53,7 @@ def device_run(call: Call) -> None:
         if all(map(is_ready, running)):
             names = [role for role, _ in parties]
             call.output.talk(f"this device runs: {', '.join(names)}")
-            call.output.give({"ready": True, "parties": names, "network": place.network}, "")
+            call.output.give({"ready": True, "parties": names, "network": datadir.network}, "")
         number = _wait(running)
     finally:
         codes = _end(running)
@@ -64,15 +64,15 @@ def device_run(call: Call) -> None:
         raise click.exceptions.Exit(next((code if code > 0 else 1 for code in codes if code), 0))
 
 
-def _parties(place: DataDir) -> list[tuple[str, DataDir]]:
+def _parties(datadir: DataDir) -> list[tuple[str, DataDir]]:
     """What runs for this device, the coordinator first; ConfigError when nothing does."""
-    role = read_config(place).role
+    role = read_config(datadir).role
     if role not in {"node", "coordinator"}:
-        raise ConfigError(f"{place.path}: this is a {role}'s data directory, and no process runs for it")
-    below = place.beside("coordinator")
+        raise ConfigError(f"{datadir.path}: this is a {role}'s data directory, and no process runs for it")
+    below = datadir.beside("coordinator")
     has_both = role == "node" and below.config_file.exists()
-    found = [*([("coordinator", below)] if has_both else []), (role, place)]
-    client = place.beside("client")
+    found = [*([("coordinator", below)] if has_both else []), (role, datadir)]
+    client = datadir.beside("client")
     if has_both and client.config_file.exists() and read_config(below).door is not None:
         found.append(("client", client))  # it answers phones
     return found
@@ -84,11 +84,11 @@ def _command(role: str, party: DataDir) -> list[str]:
     return [role, "run", "--datadir", str(party.root)]
 
 
-def _passphrase(call: Call, place: DataDir) -> bytes:
+def _passphrase(call: Call, datadir: DataDir) -> bytes:
     """The passphrase; a person may correct a wrong one, which each process would only report."""
     if not call.passphrase.asks:
         return call.passphrase.read()
-    passphrase, seed = call.open_seed(place)
+    passphrase, seed = call.open_seed(datadir)
     seed.wipe()
     return passphrase
 
@@ -138,13 +138,13 @@ def is_ready(process: subprocess.Popen[bytes]) -> bool:
     return process.stdout is not None and b'"ready": true' in process.stdout.readline()
 
 
-def in_background(place: DataDir, passphrase: bytes) -> None:
+def in_background(datadir: DataDir, passphrase: bytes) -> None:
     """Start `assent run` so that it stays when this terminal closes; StateError when it does not come up."""
-    log = place.root / "run.log"
+    log = datadir.root / "run.log"
     before = log.stat().st_size if log.exists() else 0
     descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     with os.fdopen(descriptor, "ab") as errors:
-        words = ["run", "--json", "--datadir", str(place.root), "--network", place.network]
+        words = ["run", "--json", "--datadir", str(datadir.root), "--network", datadir.network]
         process = started(words, passphrase, errors, stays=True)
     if not is_ready(process):
         process.wait()
@@ -163,7 +163,7 @@ def _last_line(log: Path, start: int) -> str:
 @common
 def stop(call: Call) -> None:
     """Stop what `assent run` started, in the background or elsewhere."""
-    parties = _parties(call.place())
+    parties = _parties(call.locate())
     found = {role: process_at(party.control_socket) for role, party in parties}
     running = {role: number for role, number in found.items() if number}
     if not running:

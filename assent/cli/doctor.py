@@ -25,7 +25,7 @@ from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import reach
 from cluster.wallets.backup import read_backup
 
-__all__ = ["doctor", "has_copy_outside", "remember_copy"]
+__all__ = ["doctor", "has_copy_outside", "store_copy"]
 
 NEEDS_HANDS = 3
 """The exit code where something is found: the machine is not as it should be."""
@@ -37,7 +37,7 @@ _ALONE = ("tcp://127.", "tcp://localhost:", "tcp://[::1]:")
 
 
 @dataclass(frozen=True, slots=True)
-class Ailment:
+class Problem:
     """Something that is not as it should be, and what to do."""
 
     code: str
@@ -49,14 +49,14 @@ class Ailment:
 @common
 def doctor(call: Call) -> None:
     """Check a node's or client's device, its chain backend included, and say how to fix each problem."""
-    place = call.place()
-    config = read_config(place)
+    datadir = call.locate()
+    config = read_config(datadir)
     if config.role not in ("node", "client"):
         raise ConfigError(
-            f"{place.path}: this is a {config.role}'s data directory, and this command is for a node or a client"
+            f"{datadir.path}: this is a {config.role}'s data directory, and this command is for a node or a client"
         )
-    found = [*_anchor(place, config), *_running(place, config)] if config.role == "node" else []
-    for party in {one.path: one for one in (place, call.place("client"))}.values():
+    found = [*_anchor(datadir, config), *_running(datadir, config)] if config.role == "node" else []
+    for party in {one.path: one for one in (datadir, call.locate("client"))}.values():
         found += _backend(party, SyncProgress(call.output.talk))
     text = "\n".join(f"{one.text}\n  {one.do}" for one in found)
     call.output.give({"found": [asdict(one) for one in found]}, text or "all is well here")
@@ -64,110 +64,110 @@ def doctor(call: Call) -> None:
         raise click.exceptions.Exit(NEEDS_HANDS)
 
 
-def _backend(place: DataDir, reporter: Reporter) -> Iterator[Ailment]:
-    config = read_config(place)
+def _backend(datadir: DataDir, reporter: Reporter) -> Iterator[Problem]:
+    config = read_config(datadir)
     if not config.chain and (config.role == "node" or config.network == "regtest"):
         return  # it uses none
     try:
         with closing(
-            reach(place.headers_file, config.network, config.chain, config.socks, reporter)
+            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
         ) as source:
             source.follow()
             for warning in source.warnings():
                 reporter.warn(f"warning: {warning}")
     except (ChainFault, ClusterError) as fault:
         use = "assent chain use URL --node" if config.role == "node" else "assent chain use URL"
-        yield Ailment(
+        yield Problem(
             "chain-away",
             f"the {config.role}'s chain backend does not work: {fault}",
             f"start it, or choose another with `{use}`",
         )
 
 
-def _anchor(place: DataDir, config: Config) -> Iterator[Ailment]:
+def _anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
     mend = (
         f"write `anchor: /media/key/{config.name}.anchor` (a file on another disk that stays in) into "
-        f"{place.config_file}; then `assent stop` and `assent run`, while the other devices are on"
+        f"{datadir.config_file}; then `assent stop` and `assent run`, while the other devices are on"
     )
     if not config.anchor:
-        yield Ailment(
+        yield Problem(
             "no-anchor", "no anchor: after a restart this node signs nothing until its peers answer", mend
         )
     elif not Path(config.anchor).parent.is_dir():
-        yield Ailment("anchor-away", f"the disk of the anchor is away: {config.anchor}", "bring it back")
-    elif os.stat(Path(config.anchor).parent).st_dev == os.stat(place.path).st_dev:
+        yield Problem("anchor-away", f"the disk of the anchor is away: {config.anchor}", "bring it back")
+    elif os.stat(Path(config.anchor).parent).st_dev == os.stat(datadir.path).st_dev:
         text = (
             "the anchor is on the disk of the records: who puts back an old copy of that disk puts back both"
         )
-        yield Ailment("anchor-beside", text, mend)
+        yield Problem("anchor-beside", text, mend)
 
 
-def _running(place: DataDir, config: Config) -> Iterator[Ailment]:
+def _running(datadir: DataDir, config: Config) -> Iterator[Problem]:
     """What only a running node knows."""
-    if not runs(place):
-        yield Ailment("stopped", "this node does not run: nobody can sign with it", "`assent run`")
+    if not runs(datadir):
+        yield Problem("stopped", "this node does not run: nobody can sign with it", "`assent run`")
         return
-    facts = _settled(place)
+    facts = _settled(datadir)
     for name, state in facts.links.items():
         if state != LinkState.CONNECTED.value:
-            yield Ailment(
+            yield Problem(
                 "coordinator-away",
                 f"coordinator {name} cannot be reached ({state}): no payment gets here",
                 "`assent run` on its device; if its address is new, say so under `coordinators:` in "
-                f"{place.config_file} (assent pages start-and-join)",
+                f"{datadir.config_file} (assent pages start-and-join)",
             )
     if facts.clock_off_ms:
-        yield Ailment(
+        yield Problem(
             "clock", f"wrong clock: {facts.clocks_say}", "`sudo timedatectl set-ntp true`, or set it by hand"
         )
     if not facts.policies:
-        yield Ailment(
+        yield Problem(
             "no-policy", "no policy is in force: this node refuses everything", "`assent policy set FILE`"
         )
     for wallet in facts.wallets:
-        if wallet.stage == Stage.COMPLETE and not has_copy_outside(place, wallet.wallet_id):
-            yield Ailment(
+        if wallet.stage == Stage.COMPLETE and not has_copy_outside(datadir, wallet.wallet_id):
+            yield Problem(
                 "no-copy-outside",
                 f"no copy of the backup of wallet {wallet.name} is known outside this disk",
                 f"`assent backup show --wallet {wallet.name} --out /media/stick/{wallet.name}.json`, then "
                 "`assent backup check` with that file; keep it with a paper, away from all devices",
             )
     if facts.wallets and not config.coordinators:
-        yield from _one_machine(place, facts.wallets[0].name)
+        yield from _one_machine(datadir, facts.wallets[0].name)
 
 
-def _one_machine(place: DataDir, wallet: str) -> Iterator[Ailment]:
+def _one_machine(datadir: DataDir, wallet: str) -> Iterator[Problem]:
     """Where the devices meet at an address that leads nowhere else, all of them are here."""
-    file = ask(place, {"do": "backup", "wallet": wallet}, BackupFile).file
+    file = ask(datadir, {"do": "backup", "wallet": wallet}, BackupFile).file
     where = [one.endpoint for one in read_backup(file.encode())[0].read_roster().coordinators]
     if all(endpoint.startswith(_ALONE) for endpoint in where):
-        yield Ailment(
+        yield Problem(
             "one-machine",
             f"all devices are on this machine ({where[0]}): who has it, or its disk, has all of them",
             "fine for trying; for money begin on devices of their own: `assent start --listen HOST:7711`",
         )
 
 
-def remember_copy(place: DataDir, wallet_id: str, copy: Path) -> None:
+def store_copy(datadir: DataDir, wallet_id: str, copy: Path) -> None:
     """A whole copy of a backup was shown that lies on another disk than this node's records."""
-    if copy.exists() and os.stat(copy).st_dev != os.stat(place.path).st_dev:
-        write_private(_marker(place, wallet_id), f"{copy.absolute()}\n".encode())
+    if copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev:
+        write_private(_marker(datadir, wallet_id), f"{copy.absolute()}\n".encode())
 
 
-def has_copy_outside(place: DataDir, wallet_id: str) -> bool:
+def has_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
     """Whether such a copy was ever shown."""
-    return _marker(place, wallet_id).exists()
+    return _marker(datadir, wallet_id).exists()
 
 
-def _marker(place: DataDir, wallet_id: str) -> Path:
-    return place.backup_dir / f"{wallet_id[:16]}.outside"
+def _marker(datadir: DataDir, wallet_id: str) -> Path:
+    return datadir.backup_dir / f"{wallet_id[:16]}.outside"
 
 
-def _settled(place: DataDir) -> NodeStatus:
+def _settled(datadir: DataDir) -> NodeStatus:
     """How the node stands, once its line had time to come up."""
     end = time.monotonic() + CONNECT_S
     while True:
-        facts = ask(place, {"do": "status"}, NodeStatus)
+        facts = ask(datadir, {"do": "status"}, NodeStatus)
         if (
             all(state == LinkState.CONNECTED.value for state in facts.links.values())
             or time.monotonic() > end

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from assent._client.records import wallet_of
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent._client.values import duration_s
 from assent.cli.backup import check_copy, clients_backup, read_backup_file
 from assent.cli.call import Call, common, passphrase_options
@@ -62,12 +62,12 @@ def drill(call: Call, *, wallet: str, file: Path | None, timeout: str) -> None:
         _give(client, *_ask(client, found, timeout_s))
 
 
-def _ask(client: ClientCall, wallet: Wallet, timeout_s: int) -> tuple[DrillView, dict[bytes, int]]:
+def _ask(client: ClientSession, wallet: Wallet, timeout_s: int) -> tuple[DrillView, dict[bytes, int]]:
     """The drill, and how far the clocks are off of nodes whose letters do not count for that."""
     with client.line() as line:
         found, step = line.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
         view = line.client.drills[found]
-        line.say(step)
+        line.send(step)
         line.wait(lambda: view.over or bool(view.rejected), timeout_s)
         trouble, where, wall_ms = line.client.trouble, line.where, now().wall_ms
         clocks = {node: seen.clock_off_ms(wall_ms) for node, seen in line.client.cluster.nodes.items()}
@@ -78,7 +78,7 @@ def _ask(client: ClientCall, wallet: Wallet, timeout_s: int) -> tuple[DrillView,
     return view, clocks
 
 
-def _give(client: ClientCall, view: DrillView, clocks: dict[bytes, int]) -> None:
+def _give(client: ClientSession, view: DrillView, clocks: dict[bytes, int]) -> None:
     roster, name = client.party.need_roster(), view.wallet.charter.name
     words = {roster.name_of(m.identity): view.word(m.identity) for m in view.wallet.charter.members}
     off = {roster.name_of(node): off_ms for node, off_ms in clocks.items() if off_ms}

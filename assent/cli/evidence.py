@@ -31,7 +31,7 @@ def evidence() -> None:
 @common
 def evidence_list(call: Call) -> None:
     """List what this running node or coordinator has letters of."""
-    found = ask(call.place(), {"do": "evidence"}, dict[str, list[EvidenceShown]])["evidence"]
+    found = ask(call.locate(), {"do": "evidence"}, dict[str, list[EvidenceShown]])["evidence"]
     rows = [f"{one.id}  {one.code}  {one.role} {one.about}" for one in found]
     call.output.give({"evidence": found}, "\n".join(rows) or "nothing is proven of anybody")
 
@@ -41,7 +41,7 @@ def evidence_list(call: Call) -> None:
 @click.argument("id_", metavar="ID")
 def evidence_show(call: Call, *, id_: str) -> None:
     """Show one piece of evidence, and what it proves."""
-    reply = ask_node(call.place(), {"do": "evidence", "id": _id(id_)})
+    reply = ask_node(call.locate(), {"do": "evidence", "id": _id(id_)})
     proof = _read(str(reply["file"]).encode(), "the evidence")
     facts: dict[str, object] = {key: value for key, value in reply.items() if key != "file"}
     try:
@@ -63,7 +63,7 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
 
     It holds the request, the wallet's public data and the roster: whoever reads it learns every address.
     """
-    reply = ask_node(call.place(), {"do": "evidence", "id": _id(id_)})
+    reply = ask_node(call.locate(), {"do": "evidence", "id": _id(id_)})
     write_public(out, str(reply["file"]).encode(), replace=False)
     facts = {key: value for key, value in reply.items() if key != "file"}
     call.output.talk("whoever reads it learns every address of the wallet")

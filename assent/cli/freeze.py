@@ -17,7 +17,7 @@ from cluster.admin.replies import FreezeSaid, FrozenEverywhere, Hold, NodeWallet
 from cluster.devices.person_freezes import FreezeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
 from cluster.process.config import read_config
-from cluster.process.device_connection import PersonLine, now
+from cluster.process.device_connection import PersonConnection, now
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -43,12 +43,12 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     wanted_ms = duration_s(length, "--for") * 1000
     if not 0 < wanted_ms <= MAX_FREEZE_MS:
         raise UsageError("--for: at most 30d")
-    place = call.place()
-    if read_config(place).role == "person":
+    datadir = call.locate()
+    if read_config(datadir).role == "person":
         _by_person(call, wallet, wanted_ms)
         return
     request = {"do": "freeze", "wallet": wallet, "everywhere_ms": wanted_ms if everywhere else 0}
-    reply = ask(place, request, FreezeSaid)
+    reply = ask(datadir, request, FreezeSaid)
     if everywhere:
         reply = replace(reply, frozen_everywhere=_heard(call, reply.wallet))
     _told(call, reply, "frozen")
@@ -63,7 +63,7 @@ def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     """Let a frozen wallet spend again at this node, unless others froze it: that ends by itself, and only so."""
     if not yes and call.passphrase.asks and not click.confirm("Let this wallet spend again?", err=True):
         raise Refused("not thawed; nothing was changed")
-    reply = proven(call, call.place(), {"do": "thaw", "wallet": wallet}, FreezeSaid)
+    reply = proven(call, call.locate(), {"do": "thaw", "wallet": wallet}, FreezeSaid)
     _told(call, reply, "thawed")
 
 
@@ -80,9 +80,9 @@ def _left(hold: Hold | Receipt) -> str:
 
 def _heard(call: Call, name: str) -> FrozenEverywhere:
     """Wait until the other nodes answer, and say so; this node goes on asking those that do not."""
-    place, ends_s = call.place(), time.monotonic() + HEARD_S
+    datadir, ends_s = call.locate(), time.monotonic() + HEARD_S
     while True:
-        wallets = ask(place, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
+        wallets = ask(datadir, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
         [found] = [one.frozen_everywhere for one in wallets if one.name == name]
         assert found is not None  # it was asked for just now
         if not found.not_heard_of or time.monotonic() >= ends_s:
@@ -110,7 +110,7 @@ def _by_person(call: Call, name: str, wanted_ms: int) -> None:
     with as_person(call) as (line, roster):
         wallet = _wallet(line, name)
         view, step = line.person.freeze(wallet, wanted_ms, now(), os.urandom(32))
-        line.say(step)
+        line.send(step)
         line.wait(lambda: view.answered, HEARD_S)
     _give(call, view, roster)
     if not view.stops_it:
@@ -124,7 +124,7 @@ def _by_person(call: Call, name: str, wanted_ms: int) -> None:
         )
 
 
-def _wallet(line: PersonLine, name: str) -> Wallet:
+def _wallet(line: PersonConnection, name: str) -> Wallet:
     """The wallet that is meant, as far as a coordinator shows it and this device can check it."""
     person = line.person
 
@@ -134,7 +134,7 @@ def _wallet(line: PersonLine, name: str) -> Wallet:
     for _ in line.rounds():
         if name and named():
             break  # who freezes is in a hurry, and one that is named is known for good
-        line.say(person.look(set(), now(), os.urandom(32)))
+        line.send(person.look(set(), now(), os.urandom(32)))
         line.wait(lambda: person.has_looked, LOOK_S)
     found = named()
     if not person.wallets and not person.has_listed:

@@ -19,7 +19,7 @@ from cluster.judge.grants import GrantBody, Grants, Kept, sign_grant
 from cluster.messages.codec import decode
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import GrantKept, GrantRevoked, WalletKept, read
+from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord, read
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
 from policy.judging.granting import until as last_day
@@ -53,12 +53,12 @@ def grant_make(
     call: Call, *, wallet: str, payee: str, total: str, until: str, payments: int, must_sign: str
 ) -> None:
     """Grant a payee up to so much, in so many payments, until a date. Give it at each node that is to sign."""
-    place = call.place()
-    if read_config(place).role != "node":
-        raise ConfigError(f"{place.path}: this is no node's data directory, and a grant is a node's")
+    datadir = call.locate()
+    if read_config(datadir).role != "node":
+        raise ConfigError(f"{datadir.path}: this is no node's data directory, and a grant is a node's")
     body = GrantBody(
-        wallet_id=_wallet_id(_wallets(place), wallet),
-        script=payee_of(payee, place.network, "--to"),
+        wallet_id=_wallet_id(_wallets(datadir), wallet),
+        script=payee_of(payee, datadir.network, "--to"),
         sum_sats=amount_sats(total, "--sum"),
         until_ms=until_ms(until, "--until"),
         payments=payments,
@@ -67,7 +67,7 @@ def grant_make(
         nonce=os.urandom(32),
     )
     call.output.talk(f"grant {sats(body.sum_sats)} to {payee}, in {payments:_} payments, until {until}")
-    made = _give(call, place, body) if runs(place) else _write(call, place, body)
+    made = _give(call, datadir, body) if runs(datadir) else _write(call, datadir, body)
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk("this node's part of it rounds down to nothing: name a node with --must-sign")
     call.output.give(made, f"granted: {made.id}")
@@ -77,8 +77,8 @@ def grant_make(
 @common
 def grant_list(call: Call) -> None:
     """List the grants of this node, with what is left of each here (as a running node knows it)."""
-    place = call.place()
-    found = _listed(place)
+    datadir = call.locate()
+    found = _listed(datadir)
     call.output.give({"grants": found}, "\n".join(_shown(one) for one in found) or "nothing is granted here")
 
 
@@ -87,42 +87,42 @@ def grant_list(call: Call) -> None:
 @click.argument("grant_id", metavar="ID")
 def grant_revoke(call: Call, *, grant_id: str) -> None:
     """End the grant ID (at least 8 hex digits of it), at once."""
-    place = call.place()
+    datadir = call.locate()
     wanted = hex_prefix(grant_id, "assent grant list")
-    found = [one for one in _listed(place) if one.id.startswith(wanted)]
+    found = [one for one in _listed(datadir) if one.id.startswith(wanted)]
     if len(found) != 1:
         what = "several grants start so: give more of it" if found else "no such grant; `assent grant list`"
         raise UsageError(f"{wanted}: {what}")
     full = found[0].id
-    if runs(place):
-        ask_node(place, {"do": "end-grant", "id": full})
+    if runs(datadir):
+        ask_node(datadir, {"do": "end-grant", "id": full})
     else:
-        with opened(place, "node") as party:
+        with opened(datadir, "node") as party:
             kept = _grants_of(party).find(bytes.fromhex(full))
             ended = GrantRevoked(time.time_ns() // 1_000_000, kept.grant.id)
-            party.remember(ended, wallet_id=kept.wallet_id)
+            party.append_records(ended, wallet_id=kept.wallet_id)
     call.output.give({"id": full, "ended": True}, f"ended: {full}")
 
 
 # At a running node.
 
 
-def _give(call: Call, place: DataDir, body: GrantBody) -> GrantShown:
+def _give(call: Call, datadir: DataDir, body: GrantBody) -> GrantShown:
     """Sign it with the key that the passphrase opens, and hand it over with the proof of whose command it is."""
-    seed = call.unlock(place)
-    identity = seed.keys(place.network).identity()
+    seed = call.unlock(datadir)
+    identity = seed.keys(datadir.network).identity()
     seed.wipe()
     exact, signature = sign_grant(body, identity.sign)
-    challenge = ask_node(place, {"do": "challenge"})["challenge"]
+    challenge = ask_node(datadir, {"do": "challenge"})["challenge"]
     request = {"do": "give-grant", "grant": exact.hex(), "signature": signature.hex(), "challenge": challenge}
-    return ask(place, proof_of(request, identity.sign), GrantShown)
+    return ask(datadir, proof_of(request, identity.sign), GrantShown)
 
 
-def _wallets(place: DataDir) -> dict[str, bytes]:
+def _wallets(datadir: DataDir) -> dict[str, bytes]:
     """The wallets known here, by name."""
-    if runs(place):
-        return {one.name: bytes.fromhex(one.wallet_id) for one in wallets_of(place)}
-    with opened(place, "node") as party:
+    if runs(datadir):
+        return {one.name: bytes.fromhex(one.wallet_id) for one in wallets_of(datadir)}
+    with opened(datadir, "node") as party:
         return {charter.name: charter.wallet_id for charter in _charters(party).values()}
 
 
@@ -135,12 +135,12 @@ def _wallet_id(wallets: dict[str, bytes], name: str) -> bytes:
     return next(iter(wallets.values()))
 
 
-def _listed(place: DataDir) -> list[GrantShown]:
-    if runs(place):
-        return ask(place, {"do": "grants"}, dict[str, list[GrantShown]])["grants"]
-    with opened(place, "node") as party:
+def _listed(datadir: DataDir) -> list[GrantShown]:
+    if runs(datadir):
+        return ask(datadir, {"do": "grants"}, dict[str, list[GrantShown]])["grants"]
+    with opened(datadir, "node") as party:
         charters = _charters(party)
-        return [_bare(kept, charters, place) for kept in _grants_of(party).all]
+        return [_bare(kept, charters, datadir) for kept in _grants_of(party).all]
 
 
 def _shown(one: GrantShown) -> str:
@@ -165,8 +165,8 @@ def _bar(left: int, whole: int) -> str:
 # At a node that stands still.
 
 
-def _write(call: Call, place: DataDir, body: GrantBody) -> GrantShown:
-    with opened(place, "node") as party:
+def _write(call: Call, datadir: DataDir, body: GrantBody) -> GrantShown:
+    with opened(datadir, "node") as party:
         charters, roster = _charters(party), party.need_roster()
 
         def roles(wallet_id: bytes) -> tuple[str, ...]:
@@ -174,14 +174,14 @@ def _write(call: Call, place: DataDir, body: GrantBody) -> GrantShown:
             nodes = [roster.node(member.identity) for member in members]
             return tuple(node.role for node in nodes if node is not None)
 
-        exact, signature = sign_grant(body, party.keys(call.unlock(place)).identity().sign)
+        exact, signature = sign_grant(body, party.keys(call.unlock(datadir)).identity().sign)
         now_ms = time.time_ns() // 1_000_000
         try:
             kept = _grants_of(party).check_new(exact, signature, roles, now_ms)
         except ValueError as wrong:
             raise StateError(str(wrong)) from None
-        party.remember(GrantKept(now_ms, exact, signature), wallet_id=kept.wallet_id)
-        return _bare(kept, charters, place)
+        party.append_records(GrantRecord(now_ms, exact, signature), wallet_id=kept.wallet_id)
+        return _bare(kept, charters, datadir)
 
 
 def _grants_of(party: Party) -> Grants:
@@ -191,7 +191,7 @@ def _grants_of(party: Party) -> Grants:
             if record.kind in {"grant", "grant-revoked"}:
                 grants.apply(read(record), record.wallet_id)
     except ValueError as wrong:
-        raise StateError(f"{party.place.database}: a record makes no sense ({wrong})") from None
+        raise StateError(f"{party.datadir.database}: a record makes no sense ({wrong})") from None
     return grants
 
 
@@ -200,11 +200,11 @@ def _charters(party: Party) -> dict[bytes, Charter]:
     for record in party.standing:
         if record.kind == "wallet":
             entry = read(record)
-            assert isinstance(entry, WalletKept)
+            assert isinstance(entry, WalletRecord)
             found[record.wallet_id] = decode(entry.charter, Charter)
     return found
 
 
-def _bare(kept: Kept, charters: dict[bytes, Charter], place: DataDir) -> GrantShown:
+def _bare(kept: Kept, charters: dict[bytes, Charter], datadir: DataDir) -> GrantShown:
     name = charters[kept.wallet_id].name
-    return grant_facts(kept.grant, name, place.network, time.time_ns() // 1_000_000)
+    return grant_facts(kept.grant, name, datadir.network, time.time_ns() // 1_000_000)

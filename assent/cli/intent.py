@@ -15,8 +15,8 @@ from assent._client.session import as_client
 from assent._client.values import amount_sats, coin_of, duration_s, payee_of
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import StateError, UsageError
-from cluster.messages.codec import BadLetter, Mouth, decode, encode
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
+from cluster.messages.kinds import SignedMessage
 from cluster.process.party import Party, opened
 from cluster.requests.intents import SignedIntent, read_intent, sign_intent
 from cluster.settings.brought import read_brought
@@ -63,7 +63,7 @@ def intent_make(
     if len(payees) != len(amounts):
         raise UsageError("--to and --amount go together: give one of each for every payment")
     life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin")
-    network = call.place("client").network
+    network = call.locate("client").network
     payments = tuple(
         (payee_of(payee, network, "--to"), amount_sats(amount, "--amount"))
         for payee, amount in zip(payees, amounts, strict=True)
@@ -76,7 +76,7 @@ def intent_make(
         now_ms = time.time_ns() // 1_000_000
         try:
             signed = sign_intent(
-                Mouth(client.keys.identity(), roster.cluster_id, os.urandom(16)),
+                MessageSigner(client.keys.identity(), roster.cluster_id, os.urandom(16)),
                 found.charter.wallet_id,
                 outpoint,
                 payments,
@@ -99,25 +99,25 @@ def intent_make(
 @click.argument("file", type=click.Path(path_type=Path))
 def intent_show(call: Call, *, file: Path) -> None:
     """Show what the intent in FILE says, once its signature is checked."""
-    with opened(call.place("client"), "client") as party:
+    with opened(call.locate("client"), "client") as party:
         made = _read(file, party)
         call.output.give(_facts(made, party), _text(made, party))
 
 
-def read_intent_file(file: Path) -> SignedLetter:
+def read_intent_file(file: Path) -> SignedMessage:
     """The signed letter in an intent's file; UsageError for any other file."""
     try:
         head, *rest = read_brought(file, max_bytes=MAX_FILE_BYTES).decode("ascii").splitlines()
         if head.strip() != _HEAD:
             raise ValueError
-        return decode(base64.b64decode("".join("".join(rest).split()), validate=True), SignedLetter)
+        return decode(base64.b64decode("".join("".join(rest).split()), validate=True), SignedMessage)
     except StateError as error:
         raise UsageError(str(error)) from None
     except ValueError:
         raise UsageError(f"{file}: this is no intent's file") from None
 
 
-def _written(signed: SignedLetter) -> bytes:
+def _written(signed: SignedMessage) -> bytes:
     lines = textwrap.wrap(base64.b64encode(encode(signed)).decode("ascii"), 76)
     return "\n".join([_HEAD, *lines, ""]).encode("ascii")
 
@@ -125,7 +125,7 @@ def _written(signed: SignedLetter) -> bytes:
 def _read(file: Path, party: Party) -> SignedIntent:
     try:
         made = read_intent(read_intent_file(file), party.need_roster().cluster_id)
-    except BadLetter as bad:
+    except BadMessage as bad:
         raise UsageError(f"{file}: {bad}") from None
     if party.need_roster().client(made.device) is None:
         raise UsageError(f"{file}: it is signed by nobody of the roster's clients")

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 import click
 
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import words_table
@@ -170,7 +170,7 @@ def _charter(
 
 
 def make_wallet(
-    client: ClientCall, charter: Charter, earlier: Proposed | None, timeout_s: int, life_s: int
+    client: ClientSession, charter: Charter, earlier: Proposed | None, timeout_s: int, life_s: int
 ) -> Wallet:
     """Propose a wallet, or go on with the same proposal, wait, and remember it."""
     subject = digest(encode(charter))
@@ -181,12 +181,12 @@ def make_wallet(
                 view.state = Told.ASKED_BEFORE  # its letter is too old to be said again
             line.client.keygen[subject] = view
         else:
-            line.say(line.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1])
+            line.send(line.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1])
         view = line.client.keygen[subject]
         progress = _Progress(client, view)
         ended = line.wait(lambda: progress.tell() or _over(view), timeout_s)
         if ended and view.wallet is None:
-            line.say(line.client.give_up(subject, now(), os.urandom(32)))
+            line.send(line.client.give_up(subject, now(), os.urandom(32)))
     if view.wallet is not None:
         return view.wallet
     if not ended:
@@ -198,7 +198,7 @@ def _over(view: KeygenView) -> bool:
     return view.wallet is not None or view.state in {Told.FAILED, Told.REJECTED}
 
 
-def _waiting_for(client: ClientCall, view: KeygenView, trouble: str) -> str:
+def _waiting_for(client: ClientSession, view: KeygenView, trouble: str) -> str:
     roster = client.party.need_roster()
     if not view.nodes:
         return f"the coordinator has not answered about this wallet{f' ({trouble})' if trouble else ''}"
@@ -211,7 +211,7 @@ def _waiting_for(client: ClientCall, view: KeygenView, trouble: str) -> str:
     return f"not finished yet ({'; '.join(missing)}{codes}); give the same command again to go on"
 
 
-def _failure(client: ClientCall, view: KeygenView) -> Refused | Misbehaviour:
+def _failure(client: ClientSession, view: KeygenView) -> Refused | Misbehaviour:
     roster = client.party.need_roster()
     code = ", ".join(view.codes) or "no reason given"
     declined = [roster.name_of(node) for node, seen in view.nodes.items() if seen.reach == "declined"]
@@ -229,7 +229,7 @@ def _failure(client: ClientCall, view: KeygenView) -> Refused | Misbehaviour:
 class _Progress:
     """Tells each change of each member once."""
 
-    def __init__(self, client: ClientCall, view: KeygenView) -> None:
+    def __init__(self, client: ClientSession, view: KeygenView) -> None:
         self._client = client
         self._view = view
         self._told: dict[bytes, str] = {}

@@ -32,24 +32,24 @@ def passphrase(call: Call, *, new_passphrase_file: Path | None, kdf_memory: int 
 
     What runs goes on; the new one is asked for from the next command on. The 24 words stay the same.
     """
-    place, cost = call.place(), kdf_cost(kdf_memory)
-    old, seed = call.open_seed(place)
+    datadir, cost = call.locate(), kdf_cost(kdf_memory)
+    old, seed = call.open_seed(datadir)
     new = PassphraseSource(new_passphrase_file).read("New passphrase", confirm=True)
     if new == old:
         raise UsageError("this is the passphrase that it has already; nothing was changed")
-    parties = [one for one in map(place.beside, BESIDE) if one.seed_file.exists()]
+    parties = [one for one in map(datadir.beside, BESIDE) if one.seed_file.exists()]
     # All are sealed before one is written. The node's comes last: until then the same command goes on.
     sealed = [(one, seal_seed(_opened(one, old, new), new, cost)) for one in parties]
-    for party, data in (*sealed, (place, seal_seed(seed, new, cost))):
+    for party, data in (*sealed, (datadir, seal_seed(seed, new, cost))):
         write_private(party.seed_file, data)
     seed.wipe()
-    changed = [str(one.path) for one in (*parties, place)]
+    changed = [str(one.path) for one in (*parties, datadir)]
     call.output.give({"changed": changed}, "the passphrase was changed")
 
 
-def _opened(place: DataDir, old: bytes, new: bytes) -> Seed:
+def _opened(datadir: DataDir, old: bytes, new: bytes) -> Seed:
     """The seed of another party of the device; an interruption can have come before or after its turn."""
     try:
-        return unseal_seed(place, old)
+        return unseal_seed(datadir, old)
     except WrongPassphrase:
-        return unseal_seed(place, new)
+        return unseal_seed(datadir, new)

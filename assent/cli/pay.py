@@ -13,15 +13,15 @@ from assent._client.lightning.payment import InvoicePayment
 from assent._client.payees import payees_in, payees_of
 from assent._client.payment import begin, settle
 from assent._client.records import wallet_of
-from assent._client.restore import remember
-from assent._client.session import ClientCall, as_client
-from assent._client.state import Known, Purse, purse
+from assent._client.restore import store
+from assent._client.session import ClientSession, as_client
+from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice import invoice_of
 from assent.cli.money.dry_run import show
 from cluster.errors import UsageError
-from cluster.walletdb.payments import Begun, State, paying
+from cluster.walletdb.payments import PendingPayment, State, paying
 from taproot.invoices import is_lightning
 
 __all__ = ["pay"]
@@ -82,11 +82,11 @@ def pay(
         )
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with purse(call, client.party.place, known, client.party) as found:
+        with synced_wallet(call, client.party.datadir, known, client.party) as found:
             found.book.prepare_payment(found.next_change())
             if is_invoice:
                 invoice = invoice_of(payees[0], known.wallet.public.network)
-                remember(client, found)
+                store(client, found)
                 job = InvoicePayment(
                     client, found, invoice, lambda: rate_of(found, fee, within), provider, coins
                 )
@@ -112,7 +112,7 @@ class _Wish:
     again: bool
 
 
-def _pay_on_chain(client: ClientCall, found: Purse, known: Known, wish: _Wish, wait_s: int) -> None:
+def _pay_on_chain(client: ClientSession, found: SyncedWallet, known: Known, wish: _Wish, wait_s: int) -> None:
     network = known.wallet.public.network
     typed = payees_of(wish.payees, network, found.labels, amounts=not wish.everything)
     paid = [*typed, *(payees_in(wish.batch, network) if wish.batch is not None else ())]
@@ -120,7 +120,7 @@ def _pay_on_chain(client: ClientCall, found: Purse, known: Known, wish: _Wish, w
         raise UsageError("say whom to pay: WHO AMOUNT, or --all and one WHO")
     check_dust(paid if not wish.everything else ())
     meant = paying(paid, everything=wish.everything, leaf=wish.leaf)
-    remember(client, found)
+    store(client, found)
     begun = found.payments.open(meant)
     if begun is not None and not (wish.again and begun.state is State.SENT):
         if wish.dry_run:
@@ -140,7 +140,7 @@ def _pay_on_chain(client: ClientCall, found: Purse, known: Known, wish: _Wish, w
     settle(client, found, begun, wait_s=wait_s)
 
 
-def _tell_again(call: Call, begun: Begun) -> None:
+def _tell_again(call: Call, begun: PendingPayment) -> None:
     if begun.state is State.SENT:
         call.output.talk(f"this payment is on its way ({begun.txid[::-1].hex()}); --again pays a second time")
     else:

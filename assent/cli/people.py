@@ -14,7 +14,7 @@ from typing import Protocol, TypeVar
 
 import click
 
-from assent._client.values import gatherer_of, said_yes
+from assent._client.values import confirmed_by_user, gatherer_of
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, foreign, words_table
@@ -23,7 +23,7 @@ from cluster.devices.person import Person
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting, one_line
 from cluster.messages.states import Told
-from cluster.process.device_connection import PersonLine, now
+from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.requests.confirmation_code import request_words
 from cluster.roster.roster import Roster, match_words
@@ -85,10 +85,10 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
     with as_person(call, gatherer) as (line, roster):
         view = _find(call, line, prefix)
         call.output.talk(_text(view, roster, line.replaced_by(view.subject.spend)))
-        if yes and not sure and call.passphrase.asks and not said_yes("Type yes"):
+        if yes and not sure and call.passphrase.asks and not confirmed_by_user("Type yes"):
             raise Refused("not approved; nothing was changed")
         try:
-            line.say(line.person.says(view.subject.request_id, yes, now(), os.urandom(32)))
+            line.send(line.person.says(view.subject.request_id, yes, now(), os.urandom(32)))
         except ValueError as error:
             raise Refused(f"{error}; nothing was said") from None
         members = view.subject.wallet.charter.members
@@ -131,13 +131,13 @@ def _answered(call: Call, view: RequestView, roster: Roster, verdicts: Verdicts,
 
 
 @contextmanager
-def as_person(call: Call, gatherer: str = "") -> Iterator[tuple[PersonLine, Roster]]:
+def as_person(call: Call, gatherer: str = "") -> Iterator[tuple[PersonConnection, Roster]]:
     """A person's data directory, unlocked, and the line to the coordinators or to the party that gathers a rescue."""
-    with opened(call.place(), "person") as party:
+    with opened(call.locate(), "person") as party:
         roster = party.need_roster()
         gathers = gatherer_of(gatherer, roster, "--rescue") if gatherer else None
-        keys = party.keys(call.unlock(party.place))
-        with PersonLine(party, keys, gathers) as line:
+        keys = party.keys(call.unlock(party.datadir))
+        with PersonConnection(party, keys, gathers) as line:
             known = set(line.person.wallets)
             try:
                 yield line, roster
@@ -155,19 +155,19 @@ def _tell_new(call: Call, party: Party, person: Person, known: set[bytes]) -> No
         call.output.talk(words_table(match_words("wallet", wallet.recovery_data)))
 
 
-def _look(call: Call, line: PersonLine, wanted: set[bytes] | None) -> None:
-    line.say(line.person.look(wanted, now(), os.urandom(32)))
+def _look(call: Call, line: PersonConnection, wanted: set[bytes] | None) -> None:
+    line.send(line.person.look(wanted, now(), os.urandom(32)))
     if not line.wait(lambda: line.person.has_looked, LOOK_S):
         call.output.talk(f"not everything came: {line.person.trouble or 'the coordinator is slow'}")
 
 
-def _need_list(line: PersonLine) -> None:
+def _need_list(line: PersonConnection) -> None:
     """PeerError where no coordinator has said what is open."""
     if not line.person.has_listed:
         raise PeerError(line.silence)
 
 
-def _find(call: Call, line: PersonLine, prefix: str) -> RequestView:
+def _find(call: Call, line: PersonConnection, prefix: str) -> RequestView:
     """The one request whose id starts so, read at the first that shows it; UsageError for none, or more than one."""
     wanted = prefix.lower()
     if not 8 <= len(wanted) <= 64 or set(wanted) - set("0123456789abcdef"):
@@ -199,7 +199,7 @@ class Shown(Protocol[View_co]):
 
 
 def find_shown(
-    line: PersonLine, wanted: str, look: Callable[[set[bytes]], Iterable[bytes]], seen: Shown[View_co]
+    line: PersonConnection, wanted: str, look: Callable[[set[bytes]], Iterable[bytes]], seen: Shown[View_co]
 ) -> tuple[View_co | None, list[str]]:
     """The one thing whose id (hex) starts so, at the first coordinator that shows it whole; else, why each was not.
 

@@ -45,22 +45,22 @@ def link(call: Call, *, name: str) -> None:
 
     With the NAME of a phone the link brings that one back, on a new phone or after its storage was cleared.
     """
-    place = call.place("coordinator")
-    door = read_config(place).door
-    if door is None:
+    datadir = call.locate("coordinator")
+    gateway = read_config(datadir).door
+    if gateway is None:
         raise ConfigError(
-            f"{place.config_file}: names no `door:`, and phones come by one (`assent pages on-a-phone`)"
+            f"{datadir.config_file}: names no `door:`, and phones come by one (`assent pages on-a-phone`)"
         )
-    invited = kept(place, "coordinator", Invited)
+    invited = kept(datadir, "coordinator", Invited)
     invitation = None if invited is None or name else Invitation.read(invited.invitation)
-    found = link_of(door, invitation, _ticket(place, name) if name else b"")
+    found = link_of(gateway, invitation, _ticket(datadir, name) if name else b"")
     call.output.talk(qr_text(found))
     call.output.give({"link": found, "joins": invitation is not None}, found)
 
 
-def _ticket(place: DataDir, name: str) -> bytes:
+def _ticket(datadir: DataDir, name: str) -> bytes:
     """What fetches the parcel of the phone of this name; ConfigError where it left none."""
-    tickets = Parcels(place.path).tickets()
+    tickets = Parcels(datadir.path).tickets()
     if name not in tickets:
         raise ConfigError(
             f"no phone {name} left anything here (phones: {', '.join(tickets) or 'none'}); "

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError
 from cluster.judge.profiles import Profiles, Texts
-from cluster.records.journal import PolicyKept
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.settings.files import parse_settings, profile_of_text, profile_of_texts
 from cluster.settings.payee_files import with_payee_lists
@@ -82,7 +82,7 @@ def profiles_of(network: str) -> Profiles:
     return Profiles(profile_of_texts, network)
 
 
-def first_policy(texts: Texts, network: str) -> PolicyKept:
+def first_policy(texts: Texts, network: str) -> PolicyRecord:
     """The record that puts a profile in force at a node that has none."""
     now_ms = wall_ms()
     return profiles_of(network).adopt(texts, NO_WALLET, at_ms=now_ms, policy_ms=now_ms)

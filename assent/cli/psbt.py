@@ -10,7 +10,7 @@ import click
 
 from assent._client.derivations import placed
 from assent._client.records import book_of, wallet_of
-from assent._client.session import ClientCall, as_client, requests_for
+from assent._client.session import ClientSession, as_client, requests_for
 from assent.cli.backup import backup_file
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.psbt_files import PsbtFile, need_free
@@ -22,7 +22,7 @@ from cluster.messages.kinds import Cosigned
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened
-from cluster.records.journal import FinalKept
+from cluster.records.journal import FinalRecord
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
 from cluster.requests.subject import Signed, ended
@@ -66,17 +66,17 @@ def psbt() -> None:
 )
 def show(call: Call, *, file: Path, wallet: str) -> None:
     """Show what FILE would do, and who has given what so far. This proves nothing: nodes read for themselves."""
-    data, place = PsbtFile.read(file).psbt, call.place_if_any("client")
+    data, datadir = PsbtFile.read(file).psbt, call.locate_if_any("client")
     known: list[Wallet] = []
     replaces = tuple[Earlier, ...]()
-    if place is None and call.network is None:
+    if datadir is None and call.network is None:
         call.output.talk(
             "there is no wallet here: addresses are written as on mainnet, unless --network says"
         )
-    network = Network(call.network or (NETWORKS[-1] if place is None else place.network))
+    network = Network(call.network or (NETWORKS[-1] if datadir is None else datadir.network))
     try:
-        if place is not None and read_config(place).role == "client":
-            with opened(place, "client") as party:
+        if datadir is not None and read_config(datadir).role == "client":
+            with opened(datadir, "client") as party:
                 book = book_of(party)
                 wanted = (wallet_of(book, wallet),) if wallet else book.wallets.values()
                 known = [one.wallet for one in wanted if one.wallet is not None]
@@ -118,7 +118,7 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
     Nonces and signatures that stand in FILE are left out, so that a stale round is never continued.
     """
     brought = PsbtFile.read(file)
-    found, roster = _kept(call.place("client"), wallet)
+    found, roster = _kept(call.locate("client"), wallet)
     route, everyone = _route(found, leaf), participant_names(found.charter, roster)
     quorum = _quorum(found, route, everyone, signers)
     try:
@@ -171,22 +171,22 @@ def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None,
     )
 
 
-def _kept(place: DataDir, name: str) -> tuple[Wallet, Roster]:
+def _kept(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
     """A wallet that a client has, or a running node, and the roster."""
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             found = wallet_of(book_of(party), name).wallet
             assert found is not None  # wallet_of gives finished ones only
             return found, party.need_roster()
-    backup, found = read_backup(backup_file(place, name)[2])
+    backup, found = read_backup(backup_file(datadir, name)[2])
     return found, backup.read_roster()
 
 
 def _imported(call: Call, name: str, leaf: str, data: bytes) -> tuple[Wallet, FinalTransaction]:
     """The finished transaction; at a client the nodes are told of it, if it asked them."""
-    place = call.place("client")
-    if read_config(place).role != "client":
-        found, roster = _kept(place, name)
+    datadir = call.locate("client")
+    if read_config(datadir).role != "client":
+        found, roster = _kept(datadir, name)
         route = _route(found, leaf)
         return found, _finished(
             found, roster, route, _spend(placed(call, found, strip(data)), found, route), data
@@ -268,7 +268,7 @@ def _blamed(wallet: Wallet, roster: Roster, blame: Blame) -> str:
     return f"the signature of {', '.join(names[i] for i in blame.culprits)} is not valid for it"
 
 
-def _cosigned(client: ClientCall, asked: list[Asked], data: bytes) -> FinalTransaction:
+def _cosigned(client: ClientSession, asked: list[Asked], data: bytes) -> FinalTransaction:
     """Finish the newest of these requests that the PSBT fits, remember it, and tell the coordinator."""
     why = "nobody who signs last has signed it yet"
     for one in reversed(asked):
@@ -282,29 +282,29 @@ def _cosigned(client: ClientCall, asked: list[Asked], data: bytes) -> FinalTrans
         except BadRequest as bad:
             why = str(bad) if bad.code != "cosign-parts" else why
             continue
-        _remember(client, one, signed, final)
+        _store(client, one, signed, final)
         _tell(client, one, said)
         return final
     raise Refused(f"not finished: {why}")
 
 
-def _remember(client: ClientCall, asked: Asked, signed: Signed, final: FinalTransaction) -> None:
+def _store(client: ClientSession, asked: Asked, signed: Signed, final: FinalTransaction) -> None:
     subject = asked.subject
-    kept = FinalKept(
+    kept = FinalRecord(
         now().wall_ms, subject.request_id, signed.signatures, signed.signers, final.tx, *subject.next_indexes
     )
-    client.party.remember(kept, wallet_id=subject.wallet.wallet_id)
+    client.party.append_records(kept, wallet_id=subject.wallet.wallet_id)
     client.book.apply(kept, subject.wallet.wallet_id)
     asked.apply(kept)
 
 
-def _tell(client: ClientCall, asked: Asked, said: Cosigned) -> None:
+def _tell(client: ClientSession, asked: Asked, said: Cosigned) -> None:
     """Hand the last parts in, so that the nodes close the request; the transaction is finished in any case."""
     try:
         with client.line() as line:
             view = SigningView(asked, state="cosigning", parts=asked.parts)
             line.client.signing[asked.subject.request_id] = view
-            line.say(line.client.cosign(asked.subject.request_id, said, now(), os.urandom(32)))
+            line.send(line.client.cosign(asked.subject.request_id, said, now(), os.urandom(32)))
             told = line.wait(lambda: view.final is not None, _TELL_S)
     except PeerError:
         told = False

@@ -41,7 +41,7 @@ def quarantine() -> None:
 @common
 def show(call: Call) -> None:
     """Show whether this node's records are the newest, and how its peers stand."""
-    facts = ask(call.place(), {"do": "status"}, NodeStatus)
+    facts = ask(call.locate(), {"do": "status"}, NodeStatus)
     call.output.give(facts.heads, "\n".join(head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)))
 
 
@@ -55,7 +55,7 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
     call.output.talk(_DEALT if peer else _LOST)
     if not yes and call.passphrase.asks and not click.confirm("End the quarantine?", err=True):
         raise Refused("not ended; nothing was changed")
-    reply = proven(call, call.place(), {"do": "end-quarantine", "peer": peer}, dict[str, object])
+    reply = proven(call, call.locate(), {"do": "end-quarantine", "peer": peer}, dict[str, object])
     text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply['lineage']}"
     call.output.give({"peer": peer, "ended": True, "lineage": reply["lineage"]}, text)
 

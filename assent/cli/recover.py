@@ -33,7 +33,7 @@ from cluster.errors import ConfigError, UsageError
 from cluster.node.recovering import records_again
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.journal import UsedKept, note
+from cluster.records.journal import UsedRecord, note
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import NodeEntry, Roster, RosterError
 from cluster.wallets.backup import Backup, every_wallet
@@ -193,7 +193,7 @@ def _recover_from_backups(
     keys = seed.keys(roster.network)
     records = records_again(read, keys, entry, at_ms=time.time_ns() // 1_000_000, random=os.urandom)
     wallets = [wallet for _, wallet in every_wallet(read)]
-    used = UsedKept(time.time_ns() // 1_000_000, wish.next_receive, wish.next_change)
+    used = UsedRecord(time.time_ns() // 1_000_000, wish.next_receive, wish.next_change)
     records += [note(used, wallet.wallet_id) for wallet in wallets]
     records += birthdays(backups, [wallet for _, wallet in read], used.at_ms)
     for path, (_, wallet) in zip(backups, read, strict=True):

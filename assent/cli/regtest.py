@@ -12,7 +12,7 @@ from cluster.errors import ConfigError
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import ElectrumPlace
+from cluster.walletdb.backend_config import ElectrumBackend
 
 __all__ = ["regtest"]
 
@@ -33,29 +33,31 @@ def regtest(call: Call, *, wallet: str, port: int) -> None:
     """
     from assent.demo.play import play
 
-    place = call.place("client")
-    if place.network != "regtest":
-        raise ConfigError(f"{place.path}: this wallet is on {place.network}, where coins come from others")
-    address, _ = client_address(place, wallet, new=False, index=None)
-    _ask_there(place, port)
+    datadir = call.locate("client")
+    if datadir.network != "regtest":
+        raise ConfigError(
+            f"{datadir.path}: this wallet is on {datadir.network}, where coins come from others"
+        )
+    address, _ = client_address(datadir, wallet, new=False, index=None)
+    _ask_there(datadir, port)
 
     def ready(url: str) -> None:
         call.output.talk("in another terminal: assent balance, and assent pay ADDRESS 0.001btc")
         call.output.give({"chain": url, "address": address}, "")
 
-    play(_folder(place), port, address, call.output.talk, ready)
+    play(_folder(datadir), port, address, call.output.talk, ready)
 
 
-def _folder(place: DataDir) -> Path:
-    return place.path / "chain-for-trying"
+def _folder(datadir: DataDir) -> Path:
+    return datadir.path / "chain-for-trying"
 
 
-def _ask_there(place: DataDir, port: int) -> None:
+def _ask_there(datadir: DataDir, port: int) -> None:
     """Have the wallet ask this chain; ConfigError where its owner named another."""
-    config, wanted = read_config(place), (ElectrumPlace("127.0.0.1", port, secure=False),)
+    config, wanted = read_config(datadir), (ElectrumBackend("127.0.0.1", port, secure=False),)
     if not config.chain:
-        store_chain(place, wanted, config.socks)
+        store_chain(datadir, wanted, config.socks)
     elif config.chain != wanted:
         raise ConfigError(
-            f"{place.config_file}: `chain` names another chain; `assent chain use default` removes that setting"
+            f"{datadir.config_file}: `chain` names another chain; `assent chain use default` removes that setting"
         )

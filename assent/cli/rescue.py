@@ -11,9 +11,9 @@ import click
 
 from assent._client.records import book_of, wallet_of
 from assent._client.session import as_client
-from assent._client.state import Known, purse
+from assent._client.state import Known, synced_wallet
 from assent._client.values import duration_s
-from assent._client.verdicts import Verdicts, outcome_error, say_used, tell_news
+from assent._client.verdicts import Verdicts, outcome_error, report_news, send_used
 from assent.cli.backup import backup_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.sync_progress import SyncProgress
@@ -37,19 +37,19 @@ from cluster.devices.sweep import (
     sweep,
 )
 from cluster.errors import ConfigError, StateError, UsageError, Waiting
-from cluster.messages.kinds import NO_ID, Request, SignedLetter
+from cluster.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened, read_own_part
-from cluster.process.rescue_connection import RescueLine
+from cluster.process.rescue_connection import RescueConnection
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
 from cluster.settings.brought import read_brought
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
 from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.wallets.backup import Backup, read_backup
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier, Unusual
@@ -112,8 +112,8 @@ def rescue(
     Where a participant that is no node must sign too, it commits first and signs last: write the PSBT with --out, give
     it to them (`assent psbt export`), and what comes back to --psbt. `assent psbt import` ends it.
     """
-    place, timeout_s = call.place("client"), duration_s(timeout, "--timeout")
-    role = read_config(place).role
+    datadir, timeout_s = call.locate("client"), duration_s(timeout, "--timeout")
+    role = read_config(datadir).role
     has_coins = coins is not None or bool(single)  # without any, even a node says how to list them
     if role not in {"client", "node"} or (role == "node" and has_coins and not listen and out is None):
         raise UsageError(
@@ -123,15 +123,15 @@ def rescue(
         raise UsageError(
             "--psbt goes with --listen, and names the coins; at a client, `assent sign` asks for it"
         )
-    name, backup, found = _wallet(place, role, wallet)
+    name, backup, found = _wallet(datadir, role, wallet)
     facts: dict[str, object] = {}
     if committed is not None:
         brought = PsbtFile.read(committed)
     else:
         rate = _rate(fee_rate)
-        listed = _listed(call, place, found, coins, single)
+        listed = _listed(call, datadir, found, coins, single)
         chosen = _coins(call, found, listed, rate, most)
-        psbt = sweep(found, chosen.now, _script(place, role, name, to, found.public.network), rate)
+        psbt = sweep(found, chosen.now, _script(datadir, role, name, to, found.public.network), rate)
         facts = {"coins": len(chosen.now), "left": chosen.later, "left_out": chosen.left_out}
         facts["stay"] = chosen.stay
         if out is not None:
@@ -144,7 +144,7 @@ def rescue(
         return
     if committed is not None and (went_out := brought.beside("cosign")).exists():
         raise UsageError(f"{went_out} is with whoever signs last: `assent psbt import` takes what comes back")
-    view, verdicts = _gather(call, place, backup, found, brought.psbt, listen, timeout_s)
+    view, verdicts = _gather(call, datadir, backup, found, brought.psbt, listen, timeout_s)
     if view.final is None:
         give_partly(call, view, brought, None, verdicts, Unusual.of(view.subject.spend, ()))
     else:
@@ -152,13 +152,13 @@ def rescue(
         _give(call, found, view.final, verdicts, facts)
 
 
-def _wallet(place: DataDir, role: str, name: str) -> tuple[str, Backup, Wallet]:
+def _wallet(datadir: DataDir, role: str, name: str) -> tuple[str, Backup, Wallet]:
     """What holds the coins, as it is kept here; StateError where that is only in the making."""
-    name, stage, file = backup_file(place, name)
+    name, stage, file = backup_file(datadir, name)
     backup, found = read_backup(file)
     if stage not in {Stage.COPIED, Stage.COMPLETE}:
         raise StateError(f"wallet {name} is only in the making, so it holds nothing")
-    return name, backup, found.with_acks().having_used(*_addresses_used(place, role, name))
+    return name, backup, found.with_acks().having_used(*_addresses_used(datadir, role, name))
 
 
 def _rate(text: str) -> int:
@@ -182,7 +182,7 @@ class _Chosen:
 
 
 def _listed(
-    call: Call, place: DataDir, wallet: Wallet, file: Path | None, single: tuple[str, ...]
+    call: Call, datadir: DataDir, wallet: Wallet, file: Path | None, single: tuple[str, ...]
 ) -> Sequence[Listed]:
     """The coins that a person names, or else those that the chain has."""
     scan = Scan((), None) if file is None else read_scan(read_brought(file, max_bytes=MAX_LIST_BYTES))
@@ -192,7 +192,7 @@ def _listed(
     if file is not None:
         where = "" if scan.height is None else f" up to block {scan.height}"
         raise UsageError(f"{file}: Bitcoin Core found no coin of this wallet{where}")
-    with purse(call, place, Known(wallet, wallet.next_indexes)) as found:
+    with synced_wallet(call, datadir, Known(wallet, wallet.next_indexes)) as found:
         if found.tip is None:
             how = f"--coins FILE, the output of {scan_command(wallet)}, or --coin for each"
             raise UsageError(f"say which coins there are: {how}")
@@ -235,22 +235,22 @@ def _coins(call: Call, wallet: Wallet, listed: Sequence[Listed], rate: int, most
     return _Chosen(worth[:most], max(0, len(worth) - most), why, len(own) - len(worth))
 
 
-def _addresses_used(place: DataDir, role: str, name: str) -> tuple[int, int]:
+def _addresses_used(datadir: DataDir, role: str, name: str) -> tuple[int, int]:
     """How many addresses of each branch were handed out, as far as it is known here."""
     if role == "client":
-        with opened(place, "client") as party:
+        with opened(datadir, "client") as party:
             known = wallet_of(book_of(party), name)
         assert known.wallet is not None  # wallet_of gives finished ones only
         receive, change = known.wallet.next_indexes
         return max(receive, known.next_address), change
-    found = next(one for one in wallets_of(place) if one.name == name)
+    found = next(one for one in wallets_of(datadir) if one.name == name)
     return found.next_receive, found.next_change
 
 
-def _script(place: DataDir, role: str, name: str, to: str, network: Network) -> bytes:
+def _script(datadir: DataDir, role: str, name: str, to: str, network: Network) -> bytes:
     """Where it all goes: what was said, or what this node's policy says."""
     if not to and role == "node":
-        wallet = next(one for one in wallets_of(place) if one.name == name)
+        wallet = next(one for one in wallets_of(datadir) if one.name == name)
         known = wallet.rescue if isinstance(wallet, NodeWallet) else ()
         if len(known) > 1:
             raise UsageError(f"the policy names several places: choose with --to ({', '.join(known)})")
@@ -291,32 +291,32 @@ def _through_coordinator(
                 )
             view, verdicts = ask(client, subject, earlier, timeout_s, 24 * 3600)
         except BadRequest as bad:
-            raise UsageError(f"the sweep makes no sense: {bad}{say_used(bad.code)}") from None
+            raise UsageError(f"the sweep makes no sense: {bad}{send_used(bad.code)}") from None
     if view.final is None:
         raise Waiting("a cosigner that is no node must sign as well: use `assent sign` with --out's PSBT")
     return view.final, verdicts
 
 
 def _gather(
-    call: Call, place: DataDir, backup: Backup, wallet: Wallet, psbt: bytes, listen: str, timeout_s: int
+    call: Call, datadir: DataDir, backup: Backup, wallet: Wallet, psbt: bytes, listen: str, timeout_s: int
 ) -> tuple[SigningView, Verdicts]:
     """Have the nodes dial in here, and sign; the view has the transaction, or all parts but those of outsiders."""
     from cluster.transport import check_endpoint
 
     check_endpoint(listen, listen=True)
-    config, roster = read_config(place), backup.read_roster()
+    config, roster = read_config(datadir), backup.read_roster()
     try:
         read_once(wallet, Request(psbt, "rescue", NO_ID), NO_ID)
     except BadRequest as bad:
         more = "; --out writes it, and --psbt takes what comes back" if bad.code == "cosigner-nonces" else ""
         raise UsageError(f"the nodes would refuse this: {bad}{more}") from None
-    seed = call.unlock(place)
+    seed = call.unlock(datadir)
     keys = seed.keys(config.network)
-    part = read_own_part(place, config)
+    part = read_own_part(datadir, config)
     if keys.identity().public != part.identity or not roster.role_of(part.identity):
-        raise ConfigError(f"{place.path}: this is nobody of the wallet's roster")
+        raise ConfigError(f"{datadir.path}: this is nobody of the wallet's roster")
     verdicts = Verdicts(roster)
-    with RescueLine(backup.roster, roster, wallet, keys, listen) as line:
+    with RescueConnection(backup.roster, roster, wallet, keys, listen) as line:
         call.output.talk(f"gathering at {line.where}; on each node's machine, its owner runs:")
         at = f"{config.name}=tcp://THIS-MACHINE:{line.where.rpartition(':')[2]}"
         call.output.talk(f"  assent node run --rescue {at}")
@@ -326,10 +326,10 @@ def _gather(
         subject = line.ask(psbt, 24 * 3_600_000)
         _tell(call, subject)
         call.output.talk(f"request {subject.request_id.hex()[:16]}")
-        view = SigningView(Asked(subject, SignedLetter(b"", b""), 0), "open", nodes=line.nodes)
+        view = SigningView(Asked(subject, SignedMessage(b"", b""), 0), "open", nodes=line.nodes)
 
         def look() -> None:
-            tell_news(call.output, verdicts, view)
+            report_news(call.output, verdicts, view)
 
         line.wait(look, timeout_s)
         line.tell(view)
@@ -340,11 +340,11 @@ def _gather(
 
 def _sent(call: Call, wallet: Wallet, raw: bytes) -> bool:
     """Whether the network has it from here."""
-    place = call.place("client")
-    config = read_config(place)
+    datadir = call.locate("client")
+    config = read_config(datadir)
     try:
         source = reach(
-            place.headers_file, config.network, config.chain, config.socks, SyncProgress(call.output.talk)
+            datadir.headers_file, config.network, config.chain, config.socks, SyncProgress(call.output.talk)
         )
         try:
             source.send(raw)
@@ -356,7 +356,7 @@ def _sent(call: Call, wallet: Wallet, raw: bytes) -> bool:
     except ChainFault as fault:
         call.output.talk(f"  not sent from here: {fault}")
         return False
-    with Book.opened(place, wallet) as book:
+    with WalletDb.opened(datadir, wallet) as book:
         book.take([Seen.read(raw)])
     call.output.talk("signed and broadcast; it has happened once a block has it (`assent history`)")
     return True

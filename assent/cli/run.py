@@ -19,7 +19,7 @@ from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.log import Log
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Question
-from cluster.process.gateway_config import DoorConfig
+from cluster.process.gateway_config import GatewayConfig
 from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
 from cluster.process.party import Party, opened
 from cluster.process.sandbox import shut_out
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 __all__ = ["coordinator", "node"]
 
-DOOR_HERE = DoorConfig().listen
+GATEWAY_HERE = GatewayConfig().listen
 
 
 @click.group()
@@ -60,9 +60,9 @@ _with_transcript = click.option(
 @click.option(
     "--door",
     is_flag=False,
-    flag_value=DOOR_HERE,
+    flag_value=GATEWAY_HERE,
     metavar="[HOST:PORT]",
-    help=f"Let phones in there (default: {DOOR_HERE}); `door:` in config.yaml says more.",
+    help=f"Let phones in there (default: {GATEWAY_HERE}); `door:` in config.yaml says more.",
 )
 @click.option("--door-page", is_flag=True, help="Let the door serve the page too (regtest and signet).")
 def coordinator_run(
@@ -73,10 +73,10 @@ def coordinator_run(
     from cluster.process.serving_coordinator import serve_coordinator
 
     check_backend()
-    log, place = Log("coordinator"), call.place("coordinator")
-    if seed_fd is not None and (fault := shut_out(*_secrets_beside(place))):
+    log, datadir = Log("coordinator"), call.locate("coordinator")
+    if seed_fd is not None and (fault := shut_out(*_secrets_beside(datadir))):
         log.warning("this process could read its device's sealed seed", why=fault)
-    with opened(place, "coordinator") as party:
+    with opened(datadir, "coordinator") as party:
         beside = _beside(party, door, log, serves_page=door_page)
         keys = _unlocked(call, party, log, seed_fd)
         number = serve_coordinator(
@@ -94,18 +94,18 @@ def _beside(
     party: Party, listen: str | None, log: Log, *, serves_page: bool
 ) -> Callable[[], AbstractContextManager[Beside]] | None:
     """What opens door and bell, if there are to be any; what is wrong with them is said before anything begins."""
-    door = party.config.door
+    gateway = party.config.door
     if listen is not None or serves_page:
-        door = door or DoorConfig()
-        door = replace(door, listen=listen or door.listen)
-        door = replace(door, serves_page=True, page="") if serves_page else door
-    if door is None and not party.config.tell:
+        gateway = gateway or GatewayConfig()
+        gateway = replace(gateway, listen=listen or gateway.listen)
+        gateway = replace(gateway, serves_page=True, page="") if serves_page else gateway
+    if gateway is None and not party.config.tell:
         return None
     from assent._device.gateway import open_phones
 
-    if door is not None:
-        door.check()
-    return partial(open_phones, door, party, lambda text: log.warning("nobody was told", why=text))
+    if gateway is not None:
+        gateway.check()
+    return partial(open_phones, gateway, party, lambda text: log.warning("nobody was told", why=text))
 
 
 @node.command("run")
@@ -138,7 +138,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
     def store_news(text: str) -> None:
         log.warning("the state store", says=text, see="assent status")
 
-    with opened(call.place(), "node") as party:
+    with opened(call.locate(), "node") as party:
         keys = _unlocked(call, party, log)
         number = serve_node(
             party,
@@ -177,20 +177,20 @@ def _unlocked(call: Call, party: Party, log: Log, seed_fd: int | None = None) ->
     fault = lock_memory(MEMORY_BYTES)
     if fault:
         log.warning("secrets may reach the swap", why=fault)
-    seed = call.unlock(party.place) if seed_fd is None else handed_seed(seed_fd)
+    seed = call.unlock(party.datadir) if seed_fd is None else handed_seed(seed_fd)
     bound_memory(MEMORY_BYTES)  # not before: checking the passphrase takes much memory, once
     return party.keys(seed)
 
 
-def _secrets_beside(place: DataDir) -> list[Path]:
+def _secrets_beside(datadir: DataDir) -> list[Path]:
     """What a coordinator that `assent run` began could open a node's share with, or ask for payments."""
-    found = [DataDir(place.root.parent, network).path for network in NETWORKS]
+    found = [DataDir(datadir.root.parent, network).path for network in NETWORKS]
     if given := os.environ.get("CREDENTIALS_DIRECTORY"):
         # systemd's: all of a service can read its passphrase there. Who is not root may not list what is above it.
         found.append(Path(given).parent)
     if runtime := os.environ.get("XDG_RUNTIME_DIR"):
         found.append(Path(runtime))  # the tokens of unlocked terminals
-    own = place.path.resolve()
+    own = datadir.path.resolve()
     return [one for one in found if not own.is_relative_to(one.resolve())]
 
 

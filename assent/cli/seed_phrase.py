@@ -15,7 +15,7 @@ from assent.cli.call import Call
 from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
-from cluster.keys.seed_phrase import WORD_COUNT, SeedWords, SeedWordsError
+from cluster.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
 from cluster.settings.brought import STANDARD_INPUT, read_brought, unwrapped
 from cluster.storage.files import read_private
 
@@ -70,7 +70,7 @@ def _saved(words_file: Path) -> bytes:
 
 
 def _piped() -> Seed:
-    words, lines = SeedWords(), iter(sys.stdin.readline, "")
+    words, lines = SeedPhrase(), iter(sys.stdin.readline, "")
     while words.next <= WORD_COUNT and (line := next(lines, "")):
         words.read(line)
     if words.next == 1:
@@ -105,8 +105,8 @@ def _echo(terminal: int, *, on: bool) -> None:
 
 def _typed(terminal: int) -> Seed:
     """Ask until there are 24 good words: nothing that belongs to them may end at the shell's prompt."""
-    words, shown = SeedWords(), False
-    _say(terminal, _HOW)
+    words, shown = SeedPhrase(), False
+    _send(terminal, _HOW)
     try:
         while True:
             place = words.next
@@ -115,14 +115,14 @@ def _typed(terminal: int) -> Seed:
                 if place <= WORD_COUNT
                 else "Number and right word (as 7 zebra)"
             )
-            _say(terminal, f"{asked}: ")
+            _send(terminal, f"{asked}: ")
             line = os.read(terminal, 4096).decode(errors="replace")
             if not line:
                 raise click.Abort
             if line.strip() == _SHOW:
                 shown = True
                 _echo(terminal, on=True)
-                _say(terminal, f"{words_table(words.in_order())}\n")
+                _send(terminal, f"{words_table(words.in_order())}\n")
                 continue
             try:
                 words.read(line)
@@ -130,10 +130,10 @@ def _typed(terminal: int) -> Seed:
                     return Seed(words.entropy())
             except SeedWordsError as wrong:
                 termios.tcflush(terminal, termios.TCIFLUSH)  # rows pasted behind it would go to wrong places
-                _say(terminal, f"{wrong}\n")
+                _send(terminal, f"{wrong}\n")
     finally:
-        _say(terminal, CLEAR if shown else "")
+        _send(terminal, CLEAR if shown else "")
 
 
-def _say(terminal: int, text: str) -> None:
+def _send(terminal: int, text: str) -> None:
     os.write(terminal, text.encode())

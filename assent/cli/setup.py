@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.values import said_yes
+from assent._client.values import confirmed_by_user
 from assent._device.anchors import anchor_advice, anchored, new_anchor
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import words_table
@@ -23,7 +23,7 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
 from cluster.process.config import ROLES, Config, write_config
 from cluster.process.party import opened, public_file, seal_seed
-from cluster.records.journal import RosterKept, note
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Record
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import (
@@ -135,11 +135,11 @@ def init(
 
 def free_place(call: Call, network: str) -> DataDir:
     """Where a new party will live; StateError when somebody lives there."""
-    place = DataDir.locate(call.datadir, network)
-    for file in (place.seed_file, place.database, place.config_file):
+    datadir = DataDir.locate(call.datadir, network)
+    for file in (datadir.seed_file, datadir.database, datadir.config_file):
         if file.exists():
             raise StateError(f"{file}: this exists already; nothing was changed")
-    return place
+    return datadir
 
 
 def kdf_cost(memory_mib: int | None) -> KdfCost:
@@ -196,7 +196,7 @@ def make_part(
 
 
 def make_datadir(
-    place: DataDir,
+    datadir: DataDir,
     config: Config,
     seed: Seed,
     part: PublicPart,
@@ -211,19 +211,19 @@ def make_datadir(
     `fill` writes what comes before the records.
     """
     sealed = seal_seed(seed, passphrase, cost)
-    place.create()
-    before = set(place.path.iterdir())
+    datadir.create()
+    before = set(datadir.path.iterdir())
     try:
-        write_private(place.config_file, write_config(config), replace=False)
-        with Store.create(place.database) as store:
+        write_private(datadir.config_file, write_config(config), replace=False)
+        with Store.create(datadir.database) as store:
             fill(store)
             store.append(records)
         identity = seed.keys(config.network).identity()
-        write_public(public_file(place), write_public_part(part, identity), replace=False)
-        write_private(place.seed_file, sealed, replace=False)
+        write_public(public_file(datadir), write_public_part(part, identity), replace=False)
+        write_private(datadir.seed_file, sealed, replace=False)
     except BaseException:
         # Half a directory would stand in the way of the next try; its words were shown to nobody yet.
-        for file in set(place.path.iterdir()) - before:
+        for file in set(datadir.path.iterdir()) - before:
             file.unlink()
         raise
 
@@ -266,9 +266,9 @@ def roster_show(call: Call, *, file: Path) -> None:
 @click.argument("file", type=click.Path(path_type=Path))
 def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
     """Accept a roster here, after comparing its twelve words with every other party."""
-    place = call.place()
+    datadir = call.locate()
     proposed = read_roster(file)
-    with opened(place) as party:
+    with opened(datadir) as party:
         try:
             own_entry(proposed, party.part)
         except RosterError as error:
@@ -282,10 +282,10 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
         words = match_words("roster", exact)
         if not yes:
             call.output.talk(_roster_text(proposed, words))
-            if not said_yes("Do all parties see these twelve words? Type yes"):
+            if not confirmed_by_user("Do all parties see these twelve words? Type yes"):
                 raise StateError("the roster was not accepted; nothing was changed")
         if party.roster is None:
-            party.remember(RosterKept(time.time_ns() // 1_000_000, exact))
+            party.append_records(RosterRecord(time.time_ns() // 1_000_000, exact))
     _give_roster(call, proposed, {"file": str(file), "accepted": True}, words)
 
 

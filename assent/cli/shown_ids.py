@@ -18,17 +18,17 @@ _ID_BYTES = 32
 _MOST_IDS = 10_000
 
 
-def store_shown(place: DataDir, ids: Iterable[bytes]) -> None:
+def store_shown(datadir: DataDir, ids: Iterable[bytes]) -> None:
     """Store ids before they are shown; the oldest are dropped. The caller holds the directory's lock."""
-    known = _read(place)
+    known = _read(datadir)
     updated = list(dict.fromkeys((*known, *ids)))[-_MOST_IDS:]
     if updated != known:
-        write_private(place.shown_file, b"".join(updated))
+        write_private(datadir.shown_file, b"".join(updated))
 
 
-def check_prefix(place: DataDir, prefix: str, found_id: bytes) -> None:
+def check_prefix(datadir: DataDir, prefix: str, found_id: bytes) -> None:
     """Raise UsageError if the hex prefix also fits another id that was shown here."""
-    for other in _read(place):
+    for other in _read(datadir):
         if other != found_id and other.hex().startswith(prefix):
             raise UsageError(
                 f"several ids start with {prefix}: {other.hex()} was shown here, and {found_id.hex()} is listed now; "
@@ -36,6 +36,6 @@ def check_prefix(place: DataDir, prefix: str, found_id: bytes) -> None:
             )
 
 
-def _read(place: DataDir) -> list[bytes]:
-    data = read_private(place.shown_file) if place.shown_file.exists() else b""
+def _read(datadir: DataDir) -> list[bytes]:
+    data = read_private(datadir.shown_file) if datadir.shown_file.exists() else b""
     return [data[at : at + _ID_BYTES] for at in range(0, len(data), _ID_BYTES)]

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from assent._client.derivations import placed
 from assent._client.records import wallet_of
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent._client.values import duration_s
-from assent._client.verdicts import Verdicts, outcome_error, say_used, tell_news
+from assent._client.verdicts import Verdicts, outcome_error, report_news, send_used
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.intent import read_intent_file
 from assent.cli.output import foreign
@@ -25,7 +25,7 @@ from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Decision, Request
 from cluster.messages.states import Told
-from cluster.process.device_connection import ClientLine, now
+from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.confirmation_code import request_words
 from cluster.requests.cosign_psbt import with_parts
@@ -110,16 +110,16 @@ def sign(
     call.output.give({**facts, **unusual.facts()}, final.tx.hex() if tx else str(target))
 
 
-def _proven(client: ClientCall, wallet: Wallet, psbt: bytes, swap: str) -> bytes:
+def _proven(client: ClientSession, wallet: Wallet, psbt: bytes, swap: str) -> bytes:
     """With the proof of each known swap, named or not: without it no node would keep the way back."""
-    if not swap and not client.party.place.coins_file(wallet.wallet_id).exists():
+    if not swap and not client.party.datadir.coins_file(wallet.wallet_id).exists():
         return psbt
     from assent._client.swap_proofs import proven
-    from cluster.walletdb.database import Book
+    from cluster.walletdb.database import WalletDb
     from cluster.walletdb.swaps import Swaps
 
     try:
-        with Book.opened(client.party.place, wallet) as book:
+        with WalletDb.opened(client.party.datadir, wallet) as book:
             swaps = Swaps(book)
             return proven(psbt, wallet, swaps, swaps.named(swap) if swap else None)
     except StateError as fault:
@@ -135,7 +135,7 @@ def _refused(file: Path) -> Iterator[None]:
     try:
         yield
     except BadRequest as bad:
-        raise UsageError(f"{file}: {bad}{say_used(bad.code)}") from None
+        raise UsageError(f"{file}: {bad}{send_used(bad.code)}") from None
 
 
 def _signed_facts(
@@ -185,7 +185,7 @@ def give_partly(
     )
 
 
-def _subject(client: ClientCall, wallet: str, body: Request, swap: str) -> Subject:
+def _subject(client: ClientSession, wallet: str, body: Request, swap: str) -> Subject:
     """The request as the nodes will read it, with all that the wallet can add to its PSBT."""
     known = wallet_of(client.book, wallet).wallet
     assert known is not None  # wallet_of gives finished ones only
@@ -202,7 +202,7 @@ def _subject(client: ClientCall, wallet: str, body: Request, swap: str) -> Subje
     return subject
 
 
-def _introduced(client: ClientCall, subject: Subject, note: str) -> tuple[Asked | None, Unusual]:
+def _introduced(client: ClientSession, subject: Subject, note: str) -> tuple[Asked | None, Unusual]:
     """Show the spend; find the earlier request for it, and what is unusual about it."""
     before = client.asked_before(subject.spend)
     unusual = Unusual.of(subject.spend, signed_before(before, subject.spend))
@@ -218,7 +218,7 @@ def _tell_spend(call: Call, subject: Subject, unusual: Unusual, note: str) -> No
 
 
 def ask(
-    client: ClientCall,
+    client: ClientSession,
     subject: Subject,
     earlier: Asked | None,
     timeout_s: int,
@@ -238,25 +238,25 @@ def ask(
         client.call.output.talk(f"  match words: {request_words(view.subject.request_id)}")
 
         def over() -> bool:
-            tell_news(client.call.output, verdicts, view)
+            report_news(client.call.output, verdicts, view)
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost it: the very same letter goes again
             # What comes before the answer to its Hello was kept for it, and the signature may follow.
             is_present = line.client.cluster.greeted
-            return not view.open or view.hopeless or (offline and is_present and _needs_a_trip(view))
+            return not view.open or view.hopeless or (offline and is_present and _needs_a_round_trip(view))
 
         try:
             line.wait(over, timeout_s)
         finally:
             agrees = view.read_again()  # it has done so already, unless nobody answered
             if view.final is None and not view.parts and view.state in ENDED:
-                line.say(line.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+                line.send(line.client.give_up(view.subject.request_id, now(), os.urandom(32)))
             if not agrees and view.fault is not None:
                 raise view.fault
         heard, silence = line.client.cluster.heard, line.silence
     if view.final is not None or view.parts:
         return view, verdicts
-    if offline and view.open and _needs_a_trip(view):
+    if offline and view.open and _needs_a_round_trip(view):
         short = view.subject.request_id.hex()[:16]
         asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
         first = f", once enough of {asking} have approved (assent approve {short})" if asking else ""
@@ -264,7 +264,7 @@ def ask(
     raise outcome_error(view, verdicts, silence, heard=heard)
 
 
-def _needs_a_trip(view: SigningView) -> bool:
+def _needs_a_round_trip(view: SigningView) -> bool:
     """Whether all nodes that are there have spoken, and too few of them approve."""
     there = [seen.verdict for seen in view.nodes.values() if seen.reach != "unreachable"]
     approving = sum(one is not None and one.decision is Decision.APPROVE for one in there)
@@ -272,8 +272,8 @@ def _needs_a_trip(view: SigningView) -> bool:
 
 
 def _said(
-    client: ClientCall,
-    line: ClientLine,
+    client: ClientSession,
+    line: ClientConnection,
     subject: Subject,
     earlier: Asked | None,
     life_s: int,
@@ -286,5 +286,5 @@ def _said(
         return view
     request_id, step = line.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
     client.call.output.talk(f"request {request_id.hex()[:16]}")
-    line.say(step)
+    line.send(step)
     return line.client.signing[request_id]

@@ -38,19 +38,19 @@ WALLETS_S = 2.0
 @passphrase_options
 def status(call: Call) -> None:
     """Show how things stand: of this node or coordinator (running), or of the cluster (client)."""
-    place = call.place()
-    joins = awaited(place)
-    if joins is not None and not process_at(place.control_socket):
+    datadir = call.locate()
+    joins = awaited(datadir)
+    if joins is not None and not process_at(datadir.control_socket):
         call.output.give(*joins)
         return
-    match read_config(place).role:
+    match read_config(datadir).role:
         case "client":
             _cluster(call)
         case "coordinator":
-            coordinator = ask(place, {"do": "status"}, CoordinatorStatus)
+            coordinator = ask(datadir, {"do": "status"}, CoordinatorStatus)
             call.output.give(coordinator, "\n".join(_coordinator_lines(coordinator)))
         case _:
-            node = ask(place, {"do": "status"}, NodeStatus)
+            node = ask(datadir, {"do": "status"}, NodeStatus)
             call.output.give(node, "\n".join(_lines(node)))
 
 
@@ -60,7 +60,7 @@ def _cluster(call: Call) -> None:
         if not line.wait(lambda: bool(view.nodes), ANSWER_S):
             raise PeerError(line.silence)
         search, step = line.client.look_for_wallets(now(), os.urandom(32))
-        line.say(step)
+        line.send(step)
         line.wait(lambda: search.answered, WALLETS_S)
         to_take = len(search.listed - client.book.by_id.keys())
         roster, clocks = client.party.need_roster(), line.client.clocks_apart(now())
@@ -160,7 +160,7 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
-    return rows + _letter_lines(facts)
+    return rows + _message_lines(facts)
 
 
 def _lines(facts: NodeStatus) -> list[str]:
@@ -189,7 +189,7 @@ def _lines(facts: NodeStatus) -> list[str]:
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.clock_in_doubt and not facts.clock_off_ms:
         rows.append("  the clock is in doubt: no budget is given back before `assent clock confirm`")
-    return rows + _letter_lines(facts)
+    return rows + _message_lines(facts)
 
 
 def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
@@ -199,7 +199,7 @@ def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
     ]
 
 
-def _letter_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
+def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
     """Requests, and bad letters: those that accuse somebody, and those that a bad network may cause."""
     counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
     rows = [f"  requests: {counts}"] if counts else []

@@ -19,7 +19,7 @@ from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.records.log import Head
 from cluster.state_store import StateStore
 from cluster.state_store.checking import Checked, check_by_note, check_store, take_inventory
-from cluster.state_store.config import DirectoryPlace, StorePlace
+from cluster.state_store.config import DirectoryLocation, StorePlace
 from cluster.state_store.findings import Code, Finding, Seen, StoreFault, judge
 from cluster.state_store.mark import Mark
 from cluster.state_store.mark_file import MarkFile
@@ -136,7 +136,7 @@ def renew(call: Call, *, yes: bool) -> None:
 
 def _meant(call: Call) -> tuple[StorePlace, DataDir, Keys]:
     """The store of the node whose data directory is meant, and the keys to it; the directory may be in use."""
-    datadir = call.place()
+    datadir = call.locate()
     config = read_config(datadir)
     if config.state_store is None:
         raise ConfigError(
@@ -171,7 +171,7 @@ def _found(line: StateStore, sealer: Sealer, chain: Store, mark: Mark, cluster_i
 
 
 def _about(place: StorePlace, sealer: Sealer) -> dict[str, object]:
-    kind = "directory" if isinstance(place, DirectoryPlace) else "vss"
+    kind = "directory" if isinstance(place, DirectoryLocation) else "vss"
     return {"kind": kind, "where": where_of(place), "store_id": sealer.store_id}
 
 

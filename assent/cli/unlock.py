@@ -27,13 +27,13 @@ def unlock(call: Call, *, life: str) -> None:
     The policies judge each payment as ever. The owner's yes may come from here too, where a tier of this node's policy
     says `unlocked: true`; every other yes, a new wallet and a looser policy want the passphrase each time.
     """
-    place, life_ms = call.place(), duration_s(life, "--for") * 1000
-    path = token_file(place)
+    datadir, life_ms = call.locate(), duration_s(life, "--for") * 1000
+    path = token_file(datadir)
     if path is None:
         raise UsageError("this unlocks a terminal, and there is none: scripts use --passphrase-file")
     if life_ms > LONGEST_MS:
         raise UsageError("--for: an hour at most")
-    challenge = ask_node(place, {"do": "session-challenge"})["challenge"]
+    challenge = ask_node(datadir, {"do": "session-challenge"})["challenge"]
     token = os.urandom(TOKEN_BYTES)
     request = {
         "do": "unlock",
@@ -41,9 +41,9 @@ def unlock(call: Call, *, life: str) -> None:
         "life_ms": life_ms,
         "challenge": challenge,
     }
-    ask_node(place, proof_of(request, owner_of(call, place)))
+    ask_node(datadir, proof_of(request, owner_of(call, datadir)))
     keep_token(path, token)
-    pays = place.beside("client").config_file.exists()
+    pays = datadir.beside("client").config_file.exists()
     may = "ask for payments" if pays else "say yes to payments, where the policy takes that,"
     call.output.give({"unlocked_s": life_ms // 1000}, f"this terminal may {may} for {life}")
 
@@ -52,9 +52,9 @@ def unlock(call: Call, *, life: str) -> None:
 @common
 def lock(call: Call) -> None:
     """Lock every unlocked terminal of this device."""
-    place = call.place()
-    ask_node(place, {"do": "lock"})
-    path = token_file(place)
+    datadir = call.locate()
+    ask_node(datadir, {"do": "lock"})
+    path = token_file(datadir)
     if path is not None:
         path.unlink(missing_ok=True)
     call.output.give({"locked": True}, "locked")

@@ -19,31 +19,31 @@ __all__ = ["wallets", "wallets_of"]
 @common
 def wallets(call: Call) -> None:
     """List the wallets known here."""
-    place = call.place()
-    role = read_config(place).role
-    found = _on_record(place, role) if role in {"client", "person"} else wallets_of(place)
+    datadir = call.locate()
+    role = read_config(datadir).role
+    found = _on_record(datadir, role) if role in {"client", "person"} else wallets_of(datadir)
     none = "no wallet here yet" + (
         "; `assent wallet take` gets those of the cluster" if role == "client" else ""
     )
     call.output.give({"wallets": found}, "\n".join(map(_line, found)) or none)
 
 
-def wallets_of(place: DataDir) -> Sequence[WalletShown]:
+def wallets_of(datadir: DataDir) -> Sequence[WalletShown]:
     """The wallets of a running node or coordinator."""
     from assent.cli.asking import ask
 
-    if read_config(place).role == "node":
-        return ask(place, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
-    return ask(place, {"do": "wallets"}, dict[str, list[WalletShown]])["wallets"]
+    if read_config(datadir).role == "node":
+        return ask(datadir, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
+    return ask(datadir, {"do": "wallets"}, dict[str, list[WalletShown]])["wallets"]
 
 
-def _on_record(place: DataDir, role: str) -> list[WalletShown]:
+def _on_record(datadir: DataDir, role: str) -> list[WalletShown]:
     """The wallets of a device that has no running process."""
     from assent._client.records import book_of
     from cluster.admin.wallet_facts import wallet_facts
     from cluster.process.party import opened
 
-    with opened(place, role) as party:
+    with opened(datadir, role) as party:
         if role == "client":
             known = ((name, one.wallet, one.stage) for name, one in book_of(party).wallets.items())
             return [

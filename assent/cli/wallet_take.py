@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import click
 
 from assent._client.records import book_of
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent.cli.call import Call
 from assent.cli.output import words_table
 from cluster.devices.taking import Read, called, lacks, taken, unmistakable
@@ -55,7 +55,7 @@ def take_wallets(call: Call, name: str, *, sure: bool) -> None:
 
 
 def _keep(
-    client: ClientCall, chosen: list[Read], used: Mapping[bytes, tuple[int, int] | None]
+    client: ClientSession, chosen: list[Read], used: Mapping[bytes, tuple[int, int] | None]
 ) -> dict[bytes, str]:
     """Write them down, beside whatever other commands wrote meanwhile; what each wallet is called here, by its id."""
     client.party.enter()
@@ -83,11 +83,11 @@ def _tell_used(call: Call, name: str, next_receive: int | None) -> None:
     )
 
 
-def _search(client: ClientCall) -> tuple[WalletSearch, list[Read]]:
+def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
     """What coordinators show that is not here, and what nodes say of its addresses; PeerError without any answer."""
     with client.line() as line:
         search, step = line.client.look_for_wallets(now(), os.urandom(32))
-        line.say(step)
+        line.send(step)
         if not line.wait(lambda: search.answered, ANSWER_S):
             raise PeerError(line.silence)
         line.wait(lambda: search.is_whole, MORE_S)
@@ -106,7 +106,7 @@ def _search(client: ClientCall) -> tuple[WalletSearch, list[Read]]:
     return search, new
 
 
-def _chosen(client: ClientCall, new: list[Read], name: str) -> list[Read]:
+def _chosen(client: ClientSession, new: list[Read], name: str) -> list[Read]:
     """The wallet that is meant, or all that are clear; of two that could be mixed up the person says which."""
     if name:
         chosen = called(name, client.book, new)
@@ -124,14 +124,14 @@ def _chosen(client: ClientCall, new: list[Read], name: str) -> list[Read]:
     return clear
 
 
-def _title(client: ClientCall, wallet: Wallet) -> str:
+def _title(client: ClientSession, wallet: Wallet) -> str:
     charter = wallet.charter
     names = participant_names(charter, client.party.need_roster())
     cosigners = ", ".join(names[i] for i in charter.cosigners)
     return f"wallet {charter.name} ({charter.t} of {len(charter.cosigners)}: {cosigners})"
 
 
-def _tell(client: ClientCall, wallet: Wallet) -> None:
+def _tell(client: ClientSession, wallet: Wallet) -> None:
     """Who signs, by which ways, and the words, which tell it from one that a few nodes made up."""
     talk, charter = client.call.output.talk, wallet.charter
     talk(_title(client, wallet))

@@ -35,12 +35,12 @@ __all__ = ["descriptor", "finished", "known_thresholds", "running_wallet", "show
 @click.option("--wallet", default="", help="The wallet (only needed if there are several).")
 def descriptor(call: Call, *, wallet: str) -> None:
     """Show the descriptor, with origin and checksum, that Bitcoin Core and Sparrow import to watch the wallet."""
-    place = call.place()
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    datadir = call.locate()
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             public = finished(wallet_of(book_of(party), wallet).wallet).public
     else:
-        public = running_wallet(place, wallet)[2].public
+        public = running_wallet(datadir, wallet)[2].public
     text = public.descriptor()
     call.output.give({"descriptor": text, "fingerprint": public.fingerprint.hex(), "xpub": public.xpub}, text)
 
@@ -52,9 +52,9 @@ def finished(wallet: Wallet | None) -> Wallet:
     return wallet
 
 
-def running_wallet(place: DataDir, name: str) -> tuple[WalletShown, Backup, Wallet]:
+def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wallet]:
     """A finished wallet of a running node or coordinator; StateError before every owner has confirmed a copy."""
-    known = wallets_of(place)
+    known = wallets_of(datadir)
     fitting = [one for one in known if name in {"", one.name}]
     if len(fitting) != 1:
         names = ", ".join(one.name for one in known) or "none"
@@ -64,25 +64,25 @@ def running_wallet(place: DataDir, name: str) -> tuple[WalletShown, Backup, Wall
         raise StateError(
             f"wallet {found.name} is not finished: no address before every owner has confirmed a copy"
         )
-    file = ask(place, {"do": "backup", "wallet": found.name}, BackupFile).file
+    file = ask(datadir, {"do": "backup", "wallet": found.name}, BackupFile).file
     return found, *read_backup(file.encode())
 
 
-def shown_wallet(place: DataDir, name: str) -> tuple[Wallet, Roster]:
+def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
     """A finished wallet that is known here, and the roster; StateError before it is finished."""
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             return finished(wallet_of(book_of(party), name).wallet), party.need_roster()
-    _, backup, wallet = running_wallet(place, name)
+    _, backup, wallet = running_wallet(datadir, name)
     return wallet, backup.read_roster()
 
 
-def known_thresholds(place: DataDir) -> dict[bytes, int]:
+def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
     """How many must sign in each wallet known here, by wallet id."""
-    if read_config(place).role == "client":
-        with opened(place, "client") as party:
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
             return book_of(party).thresholds
-    return {bytes.fromhex(one.wallet_id): one.t for one in wallets_of(place)}
+    return {bytes.fromhex(one.wallet_id): one.t for one in wallets_of(datadir)}
 
 
 _FORMATS = ("words", "core", "descriptor", "bip388")
@@ -181,9 +181,9 @@ def take(call: Call, *, name: str, sure: bool) -> None:
 )
 def show(call: Call, *, name: str, form: str) -> None:
     """Show a finished wallet: who signs, by which ways, and its descriptor for other software."""
-    place = call.place()
-    found, roster = shown_wallet(place, name)
-    public, charter, thresholds = found.public, found.charter, known_thresholds(place)
+    datadir = call.locate()
+    found, roster = shown_wallet(datadir, name)
+    public, charter, thresholds = found.public, found.charter, known_thresholds(datadir)
     policy = _policy(public, charter.name, form)
     text = {
         "core": "\n".join(public.descriptor(branch=branch) for branch in (0, 1)),
@@ -236,7 +236,7 @@ def _policy(public: PublicWallet, name: str, form: str) -> WalletPolicy | None:
 @click.option("--wallet", "name", default="", help="The wallet (only needed if there are several).")
 def verify(call: Call, *, file: Path, name: str) -> None:
     """Check that the descriptor in FILE (from Bitcoin Core, Sparrow, a backup) gives this wallet's addresses."""
-    found, _ = shown_wallet(call.place(), name)
+    found, _ = shown_wallet(call.locate(), name)
     try:
         text = read_brought(file, max_bytes=MAX_FILE_BYTES).decode()
         difference = same_wallet(found.public, text)

@@ -115,30 +115,30 @@ class Demo:
             return self._run(cluster, chain, server)
 
     def _run(self, cluster: LocalCluster, chain: RegtestChain, server: ChainServer) -> dict[str, object]:
-        self._say("five parties, each with a seed and a directory of its own, sealed by its own passphrase")
+        self._send("five parties, each with a seed and a directory of its own, sealed by its own passphrase")
         cluster.create()
-        self._say("one roster: every owner would compare these twelve words")
+        self._send("one roster: every owner would compare these twelve words")
         words = cluster.accept_roster()
         self._note(" ".join(words))
-        self._say("four processes on loopback: the coordinator, and the nodes home, phone and offline")
+        self._send("four processes on loopback: the coordinator, and the nodes home, phone and offline")
         cluster.start(COORDINATOR, *cluster.nodes)
-        self._say(f"key generation (ChillDKG): a {THRESHOLD}-of-3 key that never exists in one place")
+        self._send(f"key generation (ChillDKG): a {THRESHOLD}-of-3 key that never exists in one place")
         created = cluster.make_wallet(WALLET, THRESHOLD, tell=self._note)
         wallet = _wallet(cluster)
         address = wallet.address(WalletPath(0, 0))
         self._note(f"first address {address}")
-        self._say("a private Bitcoin chain, judged by Bitcoin Core's validation code: fund that address")
+        self._send("a private Bitcoin chain, judged by Bitcoin Core's validation code: fund that address")
         coin = _fund(chain, address)
         self._note(f"{coin.amount_sats:_}sat in block 1, buried under 100 more")
-        self._say(
+        self._send(
             f"pay {PAID_SATS:_}sat to a friend: home and phone agree by themselves, offline asks its owner"
         )
         paid = self._pay(cluster, server)
-        self._say(
+        self._send(
             "mine it: Bitcoin's rules accept the block, and refuse one whose signature has a bit flipped"
         )
         block = self._mine(chain, bytes.fromhex(str(paid["transaction"])))
-        self._say(f"pay {STOLEN_SATS:_}sat to a stranger: every node looks for itself, and refuses")
+        self._send(f"pay {STOLEN_SATS:_}sat to a stranger: every node looks for itself, and refuses")
         refused = self._steal(cluster, wallet, chain, bytes.fromhex(str(paid["transaction"])))
         self._end(cluster)
         return {
@@ -222,7 +222,7 @@ class Demo:
 
     # What the person sees.
 
-    def _say(self, text: str) -> None:
+    def _send(self, text: str) -> None:
         self._step += 1
         self.tell(f"[{self._step}/{self.STEPS}] {text}")
 

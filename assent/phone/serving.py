@@ -20,7 +20,7 @@ from assent._client.records import book_of
 from assent._client.state import Known
 from assent._device.program import handed_seed, started
 from assent.cli.call import Call, common
-from assent.phone.wallet_service import MOST_OPEN, Cashier, at_work
+from assent.phone.wallet_service import MOST_OPEN, PhoneWalletService, at_work
 from cluster.errors import ClusterError, UsageError
 from cluster.keys.seed import Seed
 from cluster.process.config import read_config
@@ -28,7 +28,7 @@ from cluster.process.control_socket import ControlServer, Reply, Request
 from cluster.process.hardening import conceal_process
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.payments import ASKED_FOR_S, Payments, State
 from cluster.walletdb.states import OnChain
 
@@ -47,25 +47,27 @@ def serve_phones(call: Call, *, seed_fd: int) -> None:
     """Answer the errands of phones, until told to stop."""
     conceal_process()
     signal.signal(signal.SIGTERM, _leave)
-    seed, place, door = (
+    seed, datadir, gateway = (
         handed_seed(seed_fd),
-        call.place("client"),
-        read_config(call.place("coordinator")).door,
+        call.locate("client"),
+        read_config(call.locate("coordinator")).door,
     )
-    with opened(place, "client") as party:
-        cashier = Cashier(call, party.keys(seed), party.need_roster(), () if door is None else door.payers)
-    carriers = _Carriers(place, seed)
+    with opened(datadir, "client") as party:
+        wallet_service = PhoneWalletService(
+            call, party.keys(seed), party.need_roster(), () if gateway is None else gateway.payers
+        )
+    carriers = _Carriers(datadir, seed)
 
     def handle(request: Request) -> Reply:
         try:
             question = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("this process answers the errands of phones, and nothing else") from None
-        answer = cashier.answer(question)
+        answer = wallet_service.answer(question)
         carriers.due_s = 0
         return {"answer": answer.hex()}
 
-    with closing(ControlServer(place.control_socket, handle)) as server, closing(carriers):
+    with closing(ControlServer(datadir.control_socket, handle)) as server, closing(carriers):
         call.output.give({"ready": True}, "")
         while True:
             try:
@@ -83,7 +85,7 @@ def serve_phones(call: Call, *, seed_fd: int) -> None:
 class _Carriers:
     """The processes of payments, each with when it was started."""
 
-    place: DataDir
+    datadir: DataDir
     seed: Seed
     due_s: float = 0
     _running: dict[tuple[bytes, int], tuple[subprocess.Popen[bytes], float]] = field(default_factory=dict)
@@ -99,7 +101,7 @@ class _Carriers:
             for key, one in self._running.items()
             if one[0].poll() is None or now_s < one[1] + ROUND_S
         }
-        where = ["--datadir", str(self.place.root), "--network", self.place.network]
+        where = ["--datadir", str(self.datadir.root), "--network", self.datadir.network]
         for wallet_id, number in self._unfinished():
             alive = sum(process.poll() is None for process, _ in self._running.values())
             if (wallet_id, number) not in self._running and alive < 2 * MOST_OPEN:
@@ -111,11 +113,11 @@ class _Carriers:
 
     def _unfinished(self) -> list[tuple[bytes, int]]:
         """What still has to be signed or sent. What is in a block ends here, unless a command waits for it."""
-        with opened(self.place, "client") as party:
+        with opened(self.datadir, "client") as party:
             wallets = [Known.of(one).wallet for one in book_of(party).wallets.values()]
         found = []
-        for wallet in (one for one in wallets if self.place.coins_file(one.wallet_id).exists()):
-            with Book.opened(self.place, wallet) as book:
+        for wallet in (one for one in wallets if self.datadir.coins_file(one.wallet_id).exists()):
+            with WalletDb.opened(self.datadir, wallet) as book:
                 payments = Payments(book)
                 unfinished = payments.unfinished()
                 for one in payments.typed():
@@ -142,7 +144,7 @@ class _Carriers:
 def carry_payment(call: Call, *, seed_fd: int, wallet_id: str, number: int) -> None:
     """Have one payment from a phone signed, and send it."""
     conceal_process()
-    keys = handed_seed(seed_fd).keys(call.place().network)
+    keys = handed_seed(seed_fd).keys(call.locate().network)
     with at_work(call, keys, bytes.fromhex(wallet_id)) as (client, found):
         for one in found.payments.typed():
             if one.begun.number == number and one.begun in found.payments.unfinished():

@@ -14,9 +14,9 @@ from assent._client.lightning.offers import lockup_notes
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.payment import begin
 from assent._client.records import book_of
-from assent._client.restore import remember
-from assent._client.session import ClientCall
-from assent._client.state import Known, Purse, purse
+from assent._client.restore import store
+from assent._client.session import ClientSession
+from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import script_of
 from assent.cli.call import Call
 from assent.cli.lightning.invoice import invoice_of
@@ -28,24 +28,24 @@ from cluster.requests.phone_requests import (
     Declined,
     Draw,
     Drawn,
-    Errand,
     Holdings,
     Look,
     Movement,
     Pay,
+    PhoneRequest,
     Result,
     Taken,
-    read_errand,
+    read_phone_request,
     write_result,
 )
 from cluster.roster.roster import Roster
-from cluster.walletdb.payments import ASKED_FOR_S, Begun, State, meant_by, paying
+from cluster.walletdb.payments import ASKED_FOR_S, PendingPayment, State, meant_by, paying
 from cluster.walletdb.states import OnChain
 from taproot import Payment
 from taproot.choose import Draft
 from taproot.invoices import is_lightning
 
-__all__ = ["MOST_OPEN", "Cashier", "at_work"]
+__all__ = ["MOST_OPEN", "PhoneWalletService", "at_work"]
 
 DRAFT_S = 600
 """So long a draft waits for its yes."""
@@ -57,14 +57,14 @@ _ANEW = "the wallet has changed since this payment was drafted, or too much time
 
 
 @contextmanager
-def at_work(call: Call, keys: Keys, wallet_id: bytes) -> Iterator[tuple[ClientCall, Purse]]:
+def at_work(call: Call, keys: Keys, wallet_id: bytes) -> Iterator[tuple[ClientSession, SyncedWallet]]:
     """The client with one of its wallets, once that has followed the chain; StateError for an unknown one."""
-    with opened(call.place("client"), "client") as party:
-        client = ClientCall(call, party, keys, book_of(party))
+    with opened(call.locate("client"), "client") as party:
+        client = ClientSession(call, party, keys, book_of(party))
         known = {one.wallet.wallet_id: one for one in map(Known.of, client.book.wallets.values())}
         if wallet_id not in known:
             raise StateError("it does not have this wallet yet: `assent wallet take` there gets it")
-        with purse(call, party.place, known[wallet_id], party) as found:
+        with synced_wallet(call, party.datadir, known[wallet_id], party) as found:
             yield client, found
 
 
@@ -75,13 +75,13 @@ class _Drafted:
     token: bytes
     meant: str
     sats: int
-    payment: Draft | Begun
+    payment: Draft | PendingPayment
     looked_at: int
     until_s: float
 
 
 @dataclass(slots=True)
-class Cashier:
+class PhoneWalletService:
     """Answers errands. `payers` names the nodes that may pay; None: all.
 
     People may only look: a request bears this client's name, and a policy could not tell that its approver made it.
@@ -96,19 +96,19 @@ class Cashier:
 
     def answer(self, question: bytes) -> bytes:
         """The signed answer to an errand; AuthenticationError for anything else."""
-        sender, errand = read_errand(question, self.roster)
+        sender, phone_request = read_phone_request(question, self.roster)
         try:
             # A door that asks twice must not get a signed refusal of a payment that goes on.
-            result = Taken() if self._taken.get(sender) == question else self._result(sender, errand)
+            result = Taken() if self._taken.get(sender) == question else self._result(sender, phone_request)
         except ClusterError as error:
             result = Declined(_short(str(error)))
         if isinstance(result, Taken):
             self._taken[sender] = question
         return write_result(result, question, self.keys.identity())
 
-    def _result(self, sender: bytes, errand: Errand) -> Result:
-        name, wish, whose = self.roster.name_of(sender), errand.wish, (sender, errand.wallet_id)
-        with at_work(self.call, self.keys, errand.wallet_id) as (client, found):
+    def _result(self, sender: bytes, phone_request: PhoneRequest) -> Result:
+        name, wish, whose = self.roster.name_of(sender), phone_request.wish, (sender, phone_request.wallet_id)
+        with at_work(self.call, self.keys, phone_request.wallet_id) as (client, found):
             is_member = found.known.wallet.charter.participant(sender) is not None
             if isinstance(wish, Look) and (is_member or self.roster.role_of(sender) == "person"):
                 return _holdings(found)
@@ -125,16 +125,16 @@ class Cashier:
             return Taken()
 
 
-def _drawn(client: ClientCall, found: Purse, wish: Draw) -> _Drafted:
+def _drawn(client: ClientSession, found: SyncedWallet, wish: Draw) -> _Drafted:
     network = found.known.wallet.public.network
     invoice = invoice_of(wish.to, network) if is_lightning(wish.to) else None
     paid = [] if invoice else [Payment(script_of(wish.to, network.value, "the address"), wish.sats)]
     check_dust(paid)
     meant = meant_by(invoice) if invoice else paying(paid)
-    remember(client, found)
+    store(client, found)
     earlier = found.payments.open(meant)
     stands = None if earlier is None else found.book.state(earlier.txid)
-    payment: Draft | Begun
+    payment: Draft | PendingPayment
     if stands is OnChain.WAITING:
         raise Refused(
             "the same payment is on its way already; it can be made once more when it is in a block"
@@ -159,12 +159,12 @@ def _drawn(client: ClientCall, found: Purse, wish: Draw) -> _Drafted:
     )
 
 
-def _begun(client: ClientCall, found: Purse, shown: _Drafted) -> Begun:
+def _begun(client: ClientSession, found: SyncedWallet, shown: _Drafted) -> PendingPayment:
     """Write it down, if all is as it was when it was drafted."""
     earlier, payment = found.payments.open(shown.meant), shown.payment
     if found.payments.looked_at != shown.looked_at or time.time() > shown.until_s:
         raise StateError(_ANEW)
-    if isinstance(payment, Begun):
+    if isinstance(payment, PendingPayment):
         if earlier is None or earlier.number != payment.number:
             raise StateError(_ANEW)
         return earlier
@@ -173,7 +173,7 @@ def _begun(client: ClientCall, found: Purse, shown: _Drafted) -> Begun:
     return begin(client, found, shown.meant, payment)
 
 
-def _holdings(found: Purse) -> Holdings:
+def _holdings(found: SyncedWallet) -> Holdings:
     names, unsent = found.labels.of("tx") | lockup_notes(found), found.payments.unsent()
     moved = [
         Movement(

@@ -21,7 +21,7 @@ from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import Texts
 from cluster.messages.states import Stage
 from cluster.node.node import Node
-from cluster.records.journal import FinalKept, SignedKept, read
+from cluster.records.journal import FinalRecord, SignedRecord, read
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from policy.explaining.prose import explain_profile
@@ -116,15 +116,15 @@ def _address(wallet: Wallet, index: object) -> AddressShown:
 
 def _signed(wallet: Wallet, records: Iterable[Record]) -> list[SignedHere]:
     """What this node signed, once for each request; a signature for one may be used whenever its coins are unspent."""
-    found: deque[SignedKept] = deque(maxlen=NEWEST)
+    found: deque[SignedRecord] = deque(maxlen=NEWEST)
     known, final = set[bytes](), set[bytes]()
     for record in records:
         if record.wallet_id != wallet.wallet_id or record.kind not in {"signed", "final"}:
             continue  # requests are large, and need not be read
         kept = read(record)
-        if isinstance(kept, FinalKept):
+        if isinstance(kept, FinalRecord):
             final.add(kept.request_id)
-        elif isinstance(kept, SignedKept) and kept.request_id not in known:
+        elif isinstance(kept, SignedRecord) and kept.request_id not in known:
             known.add(kept.request_id)
             found.append(kept)
     network = Network(wallet.charter.network)

@@ -9,14 +9,14 @@ from msgspec import Struct
 from cluster.admin.facts import text_of
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
-from cluster.messages.codec import BadLetter, decode, encode
+from cluster.messages.codec import BadMessage, decode, encode
 from cluster.messages.offline import BundleAsk
 from cluster.node.node import Node
 
 BUNDLE_ACTS = ("roster", "bundle-ask", "bundle-told")
 
 
-class ErrandStands(Struct, frozen=True):
+class BundleJobStatus(Struct, frozen=True):
     """The best BundleTold so far, in hex (empty: none), and whether more may come."""
 
     errand: str
@@ -34,9 +34,9 @@ def carry(
     if request.get("do") == "bundle-ask":
         try:
             step = node.carry(decode(bytes.fromhex(text_of(request, "ask")), BundleAsk), now, entropy)
-        except (ValueError, BadLetter):
+        except (ValueError, BadMessage):
             raise UsageError("this asks for no bundle, and holds no answer") from None
     elif text_of(request, "errand") != courier.errand.hex():
         raise StateError("another export or import began at this device: give this one again")
     told = "" if courier.told is None else encode(courier.told).hex()
-    return ErrandStands(courier.errand.hex(), told, courier.is_done), step
+    return BundleJobStatus(courier.errand.hex(), told, courier.is_done), step

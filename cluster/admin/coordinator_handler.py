@@ -15,7 +15,7 @@ from cluster.errors import UsageError
 from cluster.machine.step import Now, Step
 from cluster.wallets.backup import backup_of, write_backup
 
-__all__ = ["CoordinatorDesk"]
+__all__ = ["CoordinatorHandler"]
 
 Request = Mapping[str, object]
 Facts = dict[str, object]
@@ -23,7 +23,7 @@ Facts = dict[str, object]
 STATES = ("open", "final", "refused", "expired", "closed")
 
 
-class CoordinatorDesk:
+class CoordinatorHandler:
     """The owner's side of a running coordinator: it shows how things stand, and decides nothing."""
 
     def __init__(self, coordinator: Coordinator, identity: bytes, roster_exact: bytes) -> None:

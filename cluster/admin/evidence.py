@@ -13,16 +13,16 @@ from cluster.errors import StateError, UsageError
 from cluster.evidence.file import write_evidence
 from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
 from cluster.messages.codec import encode, open_inner
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintKept, RequestKept, read
+from cluster.records.journal import ComplaintRecord, RequestRecord, read
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 
-__all__ = ["EvidenceDesk", "Held"]
+__all__ = ["EvidenceHandler", "Held"]
 
 KINDS_OF = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
 """What a complaint about a coordinator's letter is called when it is proven."""
@@ -36,7 +36,7 @@ class Held:
     backup: Backup
 
 
-class EvidenceDesk:
+class EvidenceHandler:
     """Lists the complaints that hold letters, and writes one out with all that it takes to check it."""
 
     def __init__(
@@ -61,18 +61,18 @@ class EvidenceDesk:
             raise UsageError(f"{len(fitting)} pieces of evidence fit {wanted}; see `assent evidence list`")
         return {**asdict(self._facts(fitting[0])), "file": self._file(fitting[0]).decode()}
 
-    def _complaints(self) -> list[ComplaintKept]:
-        found: list[ComplaintKept] = []
+    def _complaints(self) -> list[ComplaintRecord]:
+        found: list[ComplaintRecord] = []
         for record in self._records():
             entry = read(record) if record.kind in {"complaint", "peer-doubted"} else None
-            if isinstance(entry, ComplaintKept):
+            if isinstance(entry, ComplaintRecord):
                 found.append(entry)
             elif isinstance(entry, PeerDoubted):
-                letters = (entry.older, entry.newer)
-                found.append(ComplaintKept(entry.at_ms, entry.node, FORKED, letters))
+                messages = (entry.older, entry.newer)
+                found.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
         return found
 
-    def _facts(self, kept: ComplaintKept) -> EvidenceShown:
+    def _facts(self, kept: ComplaintRecord) -> EvidenceShown:
         return EvidenceShown(
             id=_id(kept),
             about=self._roster.name_of(kept.about),
@@ -81,34 +81,34 @@ class EvidenceDesk:
             at_ms=kept.at_ms,
         )
 
-    def _file(self, kept: ComplaintKept) -> bytes:
+    def _file(self, kept: ComplaintRecord) -> bytes:
         header = open_inner(kept.evidence[-1], *Kind).header
-        held, letters = self._held(header.wallet_id), tuple(dict.fromkeys(kept.evidence))
+        held, messages = self._held(header.wallet_id), tuple(dict.fromkeys(kept.evidence))
         if kept.code != FORKED:
-            letters = (*self._request(header.request_id), *letters)
+            messages = (*self._request(header.request_id), *messages)
         if held is None:
             raise StateError("the wallet that it is about is not here any more")
         receive, change = (min(index, MAX_INDEX) for index in held.wallet.next_indexes)
-        evidence = Evidence(_kind(kept), held.backup, receive, change, letters)
+        evidence = Evidence(_kind(kept), held.backup, receive, change, messages)
         return write_evidence(evidence, self._roster.name_of(kept.about))
 
-    def _request(self, request_id: bytes) -> tuple[SignedLetter, ...]:
+    def _request(self, request_id: bytes) -> tuple[SignedMessage, ...]:
         """The client's letter that it is about, if it is here."""
         for record in self._records():
             if record.kind == "request":
                 entry = read(record)
-                assert isinstance(entry, RequestKept)
+                assert isinstance(entry, RequestRecord)
                 if open_inner(entry.request, Kind.REQUEST).header.request_id == request_id:
                     return (entry.request,)
         return ()
 
 
-def _kind(kept: ComplaintKept) -> str:
+def _kind(kept: ComplaintRecord) -> str:
     """What it would be called as evidence: by the letter, where a machine went by what was wrong with it."""
     if kept.code == FORKED:
         return FORKED
     return KINDS_OF.get(open_inner(kept.evidence[-1], *Kind).header.kind, kept.code)
 
 
-def _id(kept: ComplaintKept) -> str:
+def _id(kept: ComplaintRecord) -> str:
     return tagged_hash("assent/evidence", encode(kept)).hex()[:16]

@@ -85,7 +85,7 @@ from cluster.requests.confirmation_code import request_words
 from policy.profile.spend_words import Unusual, describe
 from policy.reading.alarms import MAX_FREEZE_MS
 
-__all__ = ["Desk", "NodeDesk", "proof_of"]
+__all__ = ["Handler", "NodeHandler", "proof_of"]
 
 Request = Mapping[str, object]
 Facts = dict[str, object]
@@ -95,14 +95,14 @@ MAX_FOUND = 16
 STATES = ("open", "may-be-signed", "refused", "closed", "final")
 
 
-class Desk(Protocol):
+class Handler(Protocol):
     """Where the owner's commands arrive."""
 
     def handle(self, request: Request, now: Now, entropy: bytes) -> tuple[Answered, Step | None]:
         """Answer one request; raises a ClusterError, with nothing changed, when it cannot be."""
 
 
-class NodeDesk:
+class NodeHandler:
     """The owner's side of a running node."""
 
     def __init__(
@@ -143,10 +143,10 @@ class NodeDesk:
                 return {"challenge": self._challenges.fresh(now, entropy)}, None
             case "end-grant":
                 grant_id = id_in(request, "id")
-                return {"id": grant_id.hex(), "ended": True}, self._say(GrantEnded(grant_id), now, entropy)
+                return {"id": grant_id.hex(), "ended": True}, self._send(GrantEnded(grant_id), now, entropy)
             case "confirm-clock":
                 self._challenges.check(request, now)
-                return {"confirmed_ms": now.wall_ms}, self._say(ClockConfirmed(), now, entropy)
+                return {"confirmed_ms": now.wall_ms}, self._send(ClockConfirmed(), now, entropy)
             case str(do) if do in self._acts:
                 return self._acts[do](request, now, entropy)
             case str(do) if do in SCREEN_ACTS:
@@ -300,7 +300,7 @@ class NodeDesk:
         elif yes:
             self._challenges.check(request, now)
         number = text_of(request, "number") if "number" in request else ""
-        step = self._say(Answer(subject, yes, number, unlocked), now, entropy)
+        step = self._send(Answer(subject, yes, number, unlocked), now, entropy)
         plan, ticket = self._node.plan(subject), self._node.ticket(subject)
         if plan is not None:
             return {"answered": yes, "about": self._about_plan(plan)}, step
@@ -328,7 +328,7 @@ class NodeDesk:
         if not isinstance(everywhere_ms, int) or not 0 <= everywhere_ms <= MAX_FREEZE_MS:
             raise UsageError("everywhere_ms must be a length of time, at most 30 days")
         said = Freeze(wallet_id, everywhere_ms) if freezes else Thaw(wallet_id)
-        step = self._say(said, now, entropy)
+        step = self._send(said, now, entropy)
         found = wallet_of_node(self._node, self._judge, plan, now)
         held = (found.frozen_by_owner, found.frozen_by, found.frozen_everywhere)
         return FreezeSaid(found.name, found.rescue, bool(found.frozen), *held), step
@@ -336,14 +336,14 @@ class NodeDesk:
     def _copy(self, request: Request, now: Now, entropy: bytes) -> tuple[Copied, Step | None]:
         wallet_id = id_in(request, "wallet_id")
         shown = CopyShown(wallet_id, bytes_in(request, "acknowledgement"))
-        step = self._say(shown, now, entropy)
+        step = self._send(shown, now, entropy)
         plan = next(plan for plan in self._made() if plan.charter.wallet_id == wallet_id)
         return Copied(True, plan.stage), step
 
     def _give_grant(self, request: Request, now: Now, entropy: bytes) -> tuple[GrantShown, Step | None]:
         self._challenges.check(request, now)
         given = GrantGiven(bytes_in(request, "grant"), bytes_in(request, "signature"))
-        step = self._say(given, now, entropy)
+        step = self._send(given, now, entropy)
         return grants_facts(self._node, self._judge, now)[-1], step
 
     def _set_policy(self, request: Request, now: Now, entropy: bytes) -> tuple[PolicySet, Step | None]:
@@ -351,7 +351,7 @@ class NodeDesk:
         texts = texts_in(request)
         wallet_id = wallet_named(self._node, text_of(request, "wallet"))
         weighing = weighed(self._node, texts, wallet_id)
-        step = self._say(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)
+        step = self._send(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)
         pending = self._node.policies.own.pending.get(wallet_id)
         facts = (weighing.digest.hex(), *diff_facts(weighing.diff, first=weighing.first))
         if weighing.loosens and pending is not None:
@@ -366,14 +366,14 @@ class NodeDesk:
         found = [entry.identity for entry in self._node.roster.nodes if entry.name == name]
         if name and not found:
             raise UsageError(f"no node {name} is in the roster")
-        step = self._say(QuarantineEnded(found[0]) if name else QuarantineEnded(), now, entropy)
+        step = self._send(QuarantineEnded(found[0]) if name else QuarantineEnded(), now, entropy)
         return {"peer": name, "lineage": self._node.heads.lineage}, step
 
     def _use_addresses(self, request: Request, now: Now, entropy: bytes) -> tuple[AddressesSaid, Step | None]:
         self._challenges.check(request, now)
         wallet_id = called(text_of(request, "wallet"), self._made()).charter.wallet_id
         used = AddressesUsed(wallet_id, index_in(request, "next_receive"), index_in(request, "next_change"))
-        step = self._say(used, now, entropy)
+        step = self._send(used, now, entropy)
         return addresses_said(self._node.keygen.wallets[wallet_id]), step
 
     def _set_shadow(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts, Step | None]:
@@ -382,9 +382,9 @@ class NodeDesk:
         wallet_id = wallet_named(self._node, text_of(request, "wallet"))
         texts = texts_in(request)
         draft = Drafting(texts.text, texts.base, wallet_id, texts.payees)
-        return {"shadow": bool(draft.text)}, self._say(draft, now, entropy)
+        return {"shadow": bool(draft.text)}, self._send(draft, now, entropy)
 
-    def _say(self, said: OwnerSays, now: Now, entropy: bytes) -> Step:
+    def _send(self, said: OwnerSays, now: Now, entropy: bytes) -> Step:
         try:
             return self._node.answer(said, now, entropy)
         except NothingToAnswer as nothing:

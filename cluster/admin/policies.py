@@ -22,7 +22,7 @@ from cluster.messages.states import ChangeState
 from cluster.node.node import Node
 from cluster.node.own_changes import Pending
 from cluster.node.peer_changes import Heard
-from cluster.records.journal import PolicyKept
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import Terms
 from cluster.roster.roster import Roster
@@ -50,7 +50,7 @@ __all__ = [
 Facts = dict[str, object]
 
 
-def kept_facts(kept: PolicyKept, wallet: str | None) -> PolicyShown:
+def kept_facts(kept: PolicyRecord, wallet: str | None) -> PolicyShown:
     """A profile in force, as its record has it."""
     digest, previous = kept.digest.hex(), None if kept.previous == NO_ID else kept.previous.hex()
     return PolicyShown(wallet, kept.version, digest, kept.policy_ms, previous, kept.text, kept.base or None)
@@ -148,8 +148,8 @@ def change_texts(node: Node, change_id: bytes) -> ChangeTexts:
 
 def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     """A change that is pending here."""
-    terms, desk = pending.terms, node.policies.own
-    standing = desk.standing(pending, now_ms)
+    terms, handler = pending.terms, node.policies.own
+    standing = handler.standing(pending, now_ms)
     missing = [*standing.missing]
     if standing.wait_ms:
         missing.append(
@@ -158,7 +158,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     if standing.in_doubt:
         missing.append("a clock that is sure: `assent clock confirm`")
     try:
-        diff = desk.diff(pending)
+        diff = handler.diff(pending)
         lines = [f"{one.direction.value}: {one.text}" for one in diff.changes]
     except ValueError as error:  # another version of this program wrote it
         diff, lines = None, [f"its text no longer loads here: {error}"]
@@ -177,16 +177,16 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
 
 
 def _heard_change(node: Node, heard: Heard) -> ChangeShown:
-    terms, desk = heard.terms, node.policies.heard
+    terms, handler = heard.terms, node.policies.heard
     try:
-        diff = desk.reading(heard).diff
+        diff = handler.reading(heard).diff
     except ValueError:
         diff = None
     return replace(
         change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=heard.state),
-        lines=list(desk.lines(heard)),
+        lines=list(handler.lines(heard)),
         announced_until_ms=heard.until_ms,
-        can=desk.rights(heard),
+        can=handler.rights(heard),
     )
 
 

@@ -265,7 +265,7 @@ class WalletMade(Struct, frozen=True):
     code: str
 
 
-class DoorStatus(Struct, frozen=True):
+class GatewayStatus(Struct, frozen=True):
     """The door for phones: which are on the line, and what came."""
 
     where: str
@@ -290,7 +290,7 @@ class CoordinatorStatus(Struct, frozen=True):
     complaints: tuple[Complaint, ...]
     dropped: tuple[Complaint, ...]
     traffic: dict[str, int] = {}
-    door: DoorStatus | None = None
+    door: GatewayStatus | None = None
 
 
 class GrantLeftHere(Struct, frozen=True):

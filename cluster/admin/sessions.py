@@ -15,7 +15,7 @@ from cluster.admin.facts import text_of
 from cluster.admin.proofs import Challenges
 from cluster.errors import AuthenticationError, UsageError
 from cluster.machine.step import Now
-from cluster.messages.codec import SIGNATURE_DOMAIN, BadLetter, Identity, header_of
+from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
 from cluster.messages.kinds import Kind
 from curve import tagged_hash
 
@@ -26,7 +26,7 @@ MAY = frozenset({Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.STATUS_QUERY})
 
 LONGEST_MS = 60 * 60 * 1000
 
-LETTER_MS = 24 * 60 * 60 * 1000
+MESSAGE_MS = 24 * 60 * 60 * 1000
 """So long a letter may count: as long as a request waits if nobody says otherwise. Who copied a token, and had letters
 signed for next year, could else ask for payments long after the terminal was locked."""
 
@@ -87,7 +87,7 @@ class Sessions:
                     raise AuthenticationError("no client of this cluster is on this device")
                 if do == "client-line":
                     return {"secret": self.line_secret.hex()}
-                return {"signature": self.client.sign(_letter(request, now, self.client.public)).hex()}
+                return {"signature": self.client.sign(_message(request, now, self.client.public)).hex()}
 
     def _unlock(self, request: Request, now: Now) -> Facts:
         self._challenges.check(request, now)
@@ -105,18 +105,18 @@ class Sessions:
             raise AuthenticationError("this terminal is locked: give the passphrase, or `assent unlock`")
 
 
-def _letter(request: Request, now: Now, client: bytes) -> bytes:
+def _message(request: Request, now: Now, client: bytes) -> bytes:
     """What is to be signed: a letter of the client's own, of a kind that it may say."""
     message = _hex(request, "message")
     try:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
-    except BadLetter:
+    except BadMessage:
         raise AuthenticationError(EACH_TIME) from None
     if (
         not message.startswith(SIGNATURE_DOMAIN)
         or header.sender != client
         or header.kind not in MAY
-        or header.expires_at_ms > now.wall_ms + LETTER_MS
+        or header.expires_at_ms > now.wall_ms + MESSAGE_MS
     ):
         raise AuthenticationError(EACH_TIME)
     return message

@@ -6,16 +6,16 @@ from cluster.audit import drills
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
 from cluster.messages.kinds import Kind, PartialSignatures, PartlySigned, SignerPart
-from cluster.records.journal import CosigningKept, SignedKept
+from cluster.records.journal import CosigningRecord, SignedRecord
 
 
 def every_record(run: Run) -> Result:
     """Judge N2."""
     result = Result("N2", "partial signatures that left")
-    kept: dict[bytes, list[SignedKept]] = {}
+    kept: dict[bytes, list[SignedRecord]] = {}
     for chain in run.of_role("node"):
-        kept.setdefault(chain.identity, []).extend(body for _, body in chain.of(SignedKept))
-    _letters(run, kept, result)
+        kept.setdefault(chain.identity, []).extend(body for _, body in chain.of(SignedRecord))
+    _messages(run, kept, result)
     _parts(run, kept, result)
     drills.check_records(run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
@@ -24,8 +24,8 @@ def every_record(run: Run) -> Result:
     return result
 
 
-def _letters(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> None:
-    by_session: dict[tuple[bytes, bytes], list[SignedKept]] = {}
+def _messages(run: Run, kept: dict[bytes, list[SignedRecord]], result: Result) -> None:
+    by_session: dict[tuple[bytes, bytes], list[SignedRecord]] = {}
     for identity, records in kept.items():
         for record in records:
             by_session.setdefault((identity, record.session_id), []).append(record)
@@ -50,7 +50,7 @@ def _letters(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> N
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 
 
-def _parts(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> None:
+def _parts(run: Run, kept: dict[bytes, list[SignedRecord]], result: Result) -> None:
     """What went out to the last signer was somebody's, too."""
     seen: set[tuple[bytes, tuple[SignerPart, ...]]] = set()
     recorded = {
@@ -61,7 +61,7 @@ def _parts(run: Run, kept: dict[bytes, list[SignedKept]], result: Result) -> Non
     found = [
         (entry.wallet_id, body.request_id, body.parts, f"{chain.file} record {entry.height}")
         for chain in run.of_role("coordinator")
-        for entry, body in chain.of(CosigningKept)
+        for entry, body in chain.of(CosigningRecord)
     ]
     for spoken in run.letters.of(Kind.PARTLY_SIGNED):
         header, said = spoken.letter.header, spoken.letter.body

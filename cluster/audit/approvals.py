@@ -10,12 +10,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.audit.record_logs import Chain, Entry
+from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.messages.codec import BadLetter, header_of, open_inner
-from cluster.messages.kinds import Decision, Kind, Order, SignedLetter, Verdict
-from cluster.records.journal import FinalKept, JudgedKept, PersonSaidKept, PolicyKept, RequestKept, SignedKept
+from cluster.messages.codec import BadMessage, header_of, open_inner
+from cluster.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
+from cluster.records.journal import (
+    FinalRecord,
+    JudgedRecord,
+    PersonSaidRecord,
+    PolicyRecord,
+    RequestRecord,
+    SignedRecord,
+)
 from cluster.records.log import NO_WALLET
 from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.requests.bad_request import BadRequest
@@ -33,7 +40,7 @@ class _State:
     """What a node had written down, while its chain is read."""
 
     requests: set[bytes] = field(default_factory=set)
-    judged: dict[bytes, JudgedKept] = field(default_factory=dict)
+    judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
     policies: dict[bytes, bytes] = field(default_factory=dict)
 
 
@@ -45,7 +52,7 @@ def every_approval(run: Run) -> Result:
     for chain in run.of_role("node"):
         state = _State()
         for entry in chain.entries:
-            if isinstance(entry.body, SignedKept):
+            if isinstance(entry.body, SignedRecord):
                 sessions = signed.setdefault(entry.body.request_id, {})
                 sessions.setdefault(entry.body.session_id, set()).add(chain.identity)
                 unseen += not _record(run, chain, entry, entry.body, state, result)
@@ -58,9 +65,9 @@ def every_approval(run: Run) -> Result:
     return result
 
 
-def _take(run: Run, chain: Chain, entry: Entry, state: _State, result: Result) -> None:
+def _take(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
     match entry.body:
-        case RequestKept(request=request):
+        case RequestRecord(request=request):
             request_id, fault = _request_fault(run, request)
             if fault and run.lacks_wallet(request_id):
                 result.gaps.append(f"{chain.name}: a request whose wallet no file here proves")
@@ -69,53 +76,55 @@ def _take(run: Run, chain: Chain, entry: Entry, state: _State, result: Result) -
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
             else:
                 state.requests.add(request_id)
-        case JudgedKept() as judged:
+        case JudgedRecord() as judged:
             state.judged[judged.request_id] = judged
-        case PolicyKept(digest=digest):
+        case PolicyRecord(digest=digest):
             state.policies[entry.wallet_id] = digest
-        case PersonSaidKept(word=word, at_ms=at_ms):
+        case PersonSaidRecord(word=word, at_ms=at_ms):
             _person(run, chain, entry, word.letter, at_ms, result)
         case _:
             pass
 
 
-def _request_fault(run: Run, request: SignedLetter) -> tuple[bytes, str]:
+def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
     """The id of a request on record, and what is wrong with its letter, if anything is."""
     try:
-        letter = open_inner(request, Kind.REQUEST)
-    except BadLetter as bad:
+        message = open_inner(request, Kind.REQUEST)
+    except BadMessage as bad:
         return b"", str(bad)
-    subject = run.subject(letter.header.request_id)
+    subject = run.subject(message.header.request_id)
     if isinstance(subject, str):
-        return letter.header.request_id, subject
-    stranger = letter.header.sender != subject.client
+        return message.header.request_id, subject
+    stranger = message.header.sender != subject.client
     return subject.request_id, "it is not from the client of that request" if stranger else ""
 
 
-def _person(run: Run, chain: Chain, entry: Entry, letter: bytes, at_ms: int, result: Result) -> None:
+def _person(run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result) -> None:
     """What a person said, they said of this request."""
-    assert isinstance(entry.body, PersonSaidKept)
+    assert isinstance(entry.body, PersonSaidRecord)
     request_id = b""
     try:
-        request_id = header_of(letter).request_id
+        request_id = header_of(message).request_id
         said = read_person(entry.body.word, run.roster, at_ms)
         subject = run.subject(request_id)
         if run.lacks_wallet(request_id):
             return
         if isinstance(subject, str):
-            raise BadLetter("person-request", subject)
+            raise BadMessage("person-request", subject)
         check_person_about(
             said,
             request_id=request_id,
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
         )
-    except BadLetter as bad:
+    except BadMessage as bad:
         text = f"keeps a person's word that proves nothing: {bad}"
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
 
 
-def _record(run: Run, chain: Chain, entry: Entry, kept: SignedKept, state: _State, result: Result) -> bool:
+def _record(
+    run: Run, chain: RecordLog, entry: Entry, kept: SignedRecord, state: _State, result: Result
+) -> bool:
     """One record of signing, against what stands before it; whether its order was at hand."""
     if run.lacks_wallet(kept.request_id):
         return True
@@ -147,7 +156,7 @@ def _record(run: Run, chain: Chain, entry: Entry, kept: SignedKept, state: _Stat
     return True
 
 
-def _order_fault(run: Run, chain: Chain, order: Order, kept: SignedKept, subject: Subject) -> str:
+def _order_fault(run: Run, chain: RecordLog, order: Order, kept: SignedRecord, subject: Subject) -> str:
     """What the order that was answered lacks of an approval by every signer; "" where nothing."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
@@ -156,7 +165,7 @@ def _order_fault(run: Run, chain: Chain, order: Order, kept: SignedKept, subject
             approval = read_approval(
                 one, charter, kept.request_id, kept.spend_id, subject.nonce_count, kept.at_ms
             )
-        except BadLetter as bad:
+        except BadMessage as bad:
             return f"answered an order without a genuine approval of every signer: {bad}"
         node = run.roster.node(approval.identity)
         ids.append(approval.participant)
@@ -175,7 +184,7 @@ def _finals(run: Run, signed: Signers, result: Result) -> None:
     faults: dict[Transaction, str] = {}
     here = {chain.identity for chain in run.of_role("node")}
     for chain in run.chains:
-        for entry, kept in chain.of(FinalKept):
+        for entry, kept in chain.of(FinalRecord):
             if run.lacks_wallet(kept.request_id):
                 continue
             result.checked += 1
@@ -188,7 +197,7 @@ def _finals(run: Run, signed: Signers, result: Result) -> None:
                 )
 
 
-def _final_fault(run: Run, kept: FinalKept, signed: Signers, here: set[bytes]) -> str:
+def _final_fault(run: Run, kept: FinalRecord, signed: Signers, here: set[bytes]) -> str:
     subject = run.subject(kept.request_id)
     if isinstance(subject, str):
         return f"keeps a transaction of a request that cannot be read: {subject}"
@@ -208,10 +217,10 @@ def _final_fault(run: Run, kept: FinalKept, signed: Signers, here: set[bytes]) -
 
 def _verdicts(run: Run, result: Result) -> None:
     """Every approval that a node signed stands in its chain, before the head that it names."""
-    approved: dict[bytes, list[tuple[Chain, dict[bytes, list[tuple[int, JudgedKept]]]]]] = {}
+    approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
     for chain in run.of_role("node"):
-        judged: dict[bytes, list[tuple[int, JudgedKept]]] = {}
-        for entry, one in chain.of(JudgedKept):
+        judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}
+        for entry, one in chain.of(JudgedRecord):
             judged.setdefault(one.request_id, []).append((entry.height, one))
         approved.setdefault(chain.identity, []).append((chain, judged))
     for spoken in run.letters.of(Kind.VERDICT):
@@ -229,7 +238,7 @@ def _verdicts(run: Run, result: Result) -> None:
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 
 
-def _stands(chain: Chain, judged: list[tuple[int, JudgedKept]] | tuple[()], verdict: Verdict) -> bool:
+def _stands(chain: RecordLog, judged: list[tuple[int, JudgedRecord]] | tuple[()], verdict: Verdict) -> bool:
     height = chain.heads.get(verdict.chain_head)
     before = [one for at, one in judged if height is not None and at < height]
     if not before:

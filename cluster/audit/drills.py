@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.codec import BadMessage, open_inner
 from cluster.messages.drills import DrillNonces, DrillOrder, DrillPsigs
 from cluster.messages.kinds import Kind
 from cluster.records.drills import DrillSigned
@@ -97,10 +97,10 @@ def _signers(wallet: Wallet, order: DrillOrder) -> Iterator[Signer]:
     """The members among whom an order names, with the nonces of their own letters."""
     for signed in order.signers:
         try:
-            letter = open_inner(signed, Kind.DRILL_NONCES)
-        except BadLetter:
+            message = open_inner(signed, Kind.DRILL_NONCES)
+        except BadMessage:
             continue
-        assert isinstance(letter.body, DrillNonces)
-        participant = wallet.charter.participant(letter.header.sender)
+        assert isinstance(message.body, DrillNonces)
+        participant = wallet.charter.participant(message.header.sender)
         if participant is not None:
-            yield Signer(participant, letter.body.pubnonces)
+            yield Signer(participant, message.body.pubnonces)

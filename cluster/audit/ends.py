@@ -11,21 +11,21 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from cluster.audit.rebuilt import lost_lives
-from cluster.audit.record_logs import Chain
+from cluster.audit.record_logs import RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.messages.codec import BadLetter, Letter, header_of
+from cluster.messages.codec import BadMessage, Message, header_of
 from cluster.messages.kinds import NO_ID, Decision, Final, Kind, Status
 from cluster.messages.states import Told
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
-    CharterKept,
-    ClosedKept,
-    CosigningKept,
-    FinalKept,
-    JudgedKept,
-    RequestKept,
-    SignedKept,
+    CharterRecord,
+    ClosedRecord,
+    CosigningRecord,
+    FinalRecord,
+    JudgedRecord,
+    RequestRecord,
+    SignedRecord,
 )
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed
@@ -52,29 +52,29 @@ def every_end(run: Run) -> Result:
     return result
 
 
-def _ends(run: Run, chain: Chain, result: Result) -> None:
+def _ends(run: Run, chain: RecordLog, result: Result) -> None:
     owed: dict[bytes, tuple[int, int]] = {}
     refused: dict[bytes, bool] = {}
     waiting: set[bytes] = set()
     for entry in chain.entries:
         match entry.body:
-            case RequestKept(request=request, at_ms=at_ms):
+            case RequestRecord(request=request, at_ms=at_ms):
                 try:
                     header = header_of(request.letter)
-                except BadLetter:
+                except BadMessage:
                     continue  # N6 says so
                 until_ms = header.expires_at_ms
                 if chain.role == "node":
                     until_ms = min(until_ms, at_ms + LONGEST_LIFE_MS)
                 owed[header.request_id] = (entry.height, until_ms)
                 result.checked += 1
-            case JudgedKept(request_id=request_id, decision=decision):
+            case JudgedRecord(request_id=request_id, decision=decision):
                 refused[request_id] = decision == Decision.REFUSE
-            case CosigningKept(request_id=request_id):
+            case CosigningRecord(request_id=request_id):
                 waiting.add(request_id)
-            case SignedKept(request_id=request_id) | FinalKept(request_id=request_id):
+            case SignedRecord(request_id=request_id) | FinalRecord(request_id=request_id):
                 owed.pop(request_id, None)
-            case ClosedKept(request_id=request_id):
+            case ClosedRecord(request_id=request_id):
                 owed.pop(request_id, None)
             case _:
                 pass
@@ -105,19 +105,19 @@ class _Written:
     finals: frozenset[tuple[bytes, bytes]]
 
     @classmethod
-    def of(cls, chains: Iterable[Chain]) -> _Written:
+    def of(cls, chains: Iterable[RecordLog]) -> _Written:
         requests: set[bytes] = set()
         finals: set[tuple[bytes, bytes]] = set()
         for chain in chains:
-            requests |= {_request_id(kept) for _, kept in chain.of(RequestKept)}
-            requests |= {digest(kept.charter) for _, kept in chain.of(CharterKept)}
+            requests |= {_request_id(kept) for _, kept in chain.of(RequestRecord)}
+            requests |= {digest(kept.charter) for _, kept in chain.of(CharterRecord)}
             requests |= {digest(kept.charter) for _, kept in chain.of(WalletHeld)}
-            finals |= {(kept.request_id, kept.transaction) for _, kept in chain.of(FinalKept)}
+            finals |= {(kept.request_id, kept.transaction) for _, kept in chain.of(FinalRecord)}
         return cls(frozenset(requests), frozenset(finals))
 
-    def lacks(self, letter: Letter) -> str:
+    def lacks(self, message: Message) -> str:
         """What a coordinator told in a letter and stands in none of them; "" for nothing."""
-        body, request_id = letter.body, letter.header.request_id
+        body, request_id = message.body, message.header.request_id
         is_told = isinstance(body, Status) and body.state != Told.REJECTED and not _tells_of_wallets(body)
         if isinstance(body, Status) and is_told and request_id not in self.requests:
             return f"told a client that a request is {body.state}, and has no record of it"
@@ -153,9 +153,9 @@ def _acknowledged(run: Run, result: Result) -> None:
             result.gaps.append(f"{name}: {len(unseen):_} requests were {text}")
 
 
-def _may_be_true(run: Run, letter: Letter) -> bool:
+def _may_be_true(run: Run, message: Message) -> bool:
     """Whether what is told in a life without records may be true: a transaction verifies, or nobody can say."""
-    body, subject = letter.body, run.subject(letter.header.request_id)
+    body, subject = message.body, run.subject(message.header.request_id)
     if not isinstance(body, Final) or isinstance(subject, str):
         return True
     try:
@@ -164,8 +164,8 @@ def _may_be_true(run: Run, letter: Letter) -> bool:
         return False
 
 
-def _request_id(kept: RequestKept) -> bytes:
+def _request_id(kept: RequestRecord) -> bytes:
     try:
         return header_of(kept.request.letter).request_id
-    except BadLetter:
+    except BadMessage:
         return NO_ID

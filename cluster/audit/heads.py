@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from cluster.audit.rebuilt import lost_lives, say_lost
-from cluster.audit.record_logs import Chain
+from cluster.audit.rebuilt import lost_lives, send_lost
+from cluster.audit.record_logs import RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.records.heads import QuarantineKept
+from cluster.records.heads import QuarantineRecord
 from cluster.records.log import Head, record_hash
 
 
@@ -25,7 +25,7 @@ def every_head(run: Run) -> Result:
     _copies(run, result)
     _stated(run, result)
     _boots(run, result)
-    say_lost(run, result)
+    send_lost(run, result)
     result.gaps += [
         f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
     ]
@@ -34,7 +34,7 @@ def every_head(run: Run) -> Result:
     return result
 
 
-def _alone(chain: Chain, result: Result) -> None:
+def _alone(chain: RecordLog, result: Result) -> None:
     """The links of one chain, its tables, its records, and the note beside it."""
     if chain.source.altered:
         result.findings.append(Finding(chain.name, chain.file, chain.source.altered))
@@ -48,7 +48,7 @@ def _alone(chain: Chain, result: Result) -> None:
         head = Head(head.height + 1, expected)
     for height, why in chain.senseless:
         result.findings.append(Finding(chain.name, chain.file, f"a record makes no sense ({why})", height))
-    for _, kept in chain.of(QuarantineKept):
+    for _, kept in chain.of(QuarantineRecord):
         result.notes.append(
             f"{chain.name}: its chain ended at {kept.height:_} records and had been at {kept.seen_height:_}; "
             f"it stopped until its owner let it go on ({chain.file})"
@@ -102,7 +102,7 @@ def _boots(run: Run, result: Result) -> None:
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
         explained.setdefault(chain.identity, set()).update(chain.boots, lost_lives(run, chain.identity))
-    for (sender, boot_id), where in run.letters.boot_letters.items():
+    for (sender, boot_id), where in run.letters.boot_messages.items():
         if sender in explained and boot_id not in explained[sender]:
             text = "spoke in a life that its chain knows nothing of"
             result.findings.append(Finding(run.roster.name_of(sender), where, text))

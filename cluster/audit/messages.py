@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.messages.codec import BadLetter, Letter, encode, header_of, open_letter
-from cluster.messages.kinds import Beats, Heartbeat, Hello, Kind, Order, SignedLetter, Status, Verdict
+from cluster.messages.codec import BadMessage, Message, encode, header_of, open_message
+from cluster.messages.kinds import Beats, Heartbeat, Hello, Kind, Order, SignedMessage, Status, Verdict
 from cluster.messages.transcripts import Frame
 from cluster.roster.roster import Roster, digest
 
@@ -36,7 +36,7 @@ _OF_A_CHAIN = frozenset({Kind.HEARTBEAT, Kind.VERDICT, Kind.PARTIAL_SIGNATURES, 
 class Spoken:
     """A letter that its sender signed, and where it was found first."""
 
-    letter: Letter
+    letter: Message
     where: str
 
 
@@ -48,11 +48,11 @@ class Stated:
     hash: bytes
     height: int
     where: str
-    letter: Letter
+    letter: Message
 
 
 @dataclass(slots=True)
-class Letters:
+class Messages:
     """All of them, by kind; the orders by their digest, as a `signed` record names them."""
 
     roster: Roster
@@ -60,19 +60,19 @@ class Letters:
     orders: dict[bytes, tuple[Order, Spoken]] = field(default_factory=dict)
     heads: list[Stated] = field(default_factory=list)
     boots: dict[bytes, set[bytes]] = field(default_factory=dict)
-    boot_letters: dict[tuple[bytes, bytes], str] = field(default_factory=dict)
+    boot_messages: dict[tuple[bytes, bytes], str] = field(default_factory=dict)
     last_said_ms: dict[tuple[bytes, bytes], int] = field(default_factory=dict)
     frames: int = 0
     worthless: int = 0
     _seen: set[tuple[bytes, bytes]] = field(default_factory=set)
 
-    def hear(self, file: str, frames: Iterable[Frame]) -> None:
+    def receive(self, file: str, frames: Iterable[Frame]) -> None:
         """Take a transcript in."""
         for number, frame in enumerate(frames):
             self.frames += 1
-            self.take(SignedLetter(frame.letter, frame.signature), f"{file} frame {number}")
+            self.take(SignedMessage(frame.letter, frame.signature), f"{file} frame {number}")
 
-    def take(self, signed: SignedLetter, where: str) -> None:
+    def take(self, signed: SignedMessage, where: str) -> None:
         """Take one letter in, if it proves something; what was altered on its way proves nothing."""
         key = (signed.letter, signed.signature)
         if key in self._seen:
@@ -83,30 +83,30 @@ class Letters:
             if header.kind not in WANTED:
                 return
             if header.cluster_id != self.roster.cluster_id or not self.roster.role_of(header.sender):
-                raise BadLetter(
+                raise BadMessage(
                     "letter-stranger", "nobody of this cluster said it, or not about this cluster"
                 )
-            letter = open_letter(signed.letter, signed.signature, header.sender)
-        except BadLetter:
+            message = open_message(signed.letter, signed.signature, header.sender)
+        except BadMessage:
             self.worthless += 1
             return
-        self._keep(Spoken(letter, where))
+        self._keep(Spoken(message, where))
 
     def of(self, kind: Kind) -> list[Spoken]:
         """All letters of one kind, in the order in which they were found."""
         return self.spoken.get(kind, [])
 
     def _keep(self, spoken: Spoken) -> None:
-        letter, where = spoken.letter, spoken.where
-        header = letter.header
+        message, where = spoken.letter, spoken.where
+        header = message.header
         self.spoken.setdefault(header.kind, []).append(spoken)
         self.boots.setdefault(header.boot_id, set()).add(header.sender)
         of_a_chain = header.kind in _OF_A_CHAIN or self.roster.role_of(header.sender) != "node"
         if of_a_chain:
-            self.boot_letters.setdefault((header.sender, header.boot_id), where)
-        match letter.body:
+            self.boot_messages.setdefault((header.sender, header.boot_id), where)
+        match message.body:
             case Hello() | Heartbeat() | Verdict() as said:
-                stated = Stated(header.sender, said.chain_head, said.chain_height, where, letter)
+                stated = Stated(header.sender, said.chain_head, said.chain_height, where, message)
                 self.heads += [stated] if of_a_chain else []
                 if not isinstance(said, Verdict):  # a frame's own time is that of the transcript's owner
                     life = header.sender, header.boot_id
@@ -125,11 +125,11 @@ class Letters:
             case _:
                 pass
 
-    def _inside(self, signed: SignedLetter, kind: Kind, where: str) -> None:
+    def _inside(self, signed: SignedMessage, kind: Kind, where: str) -> None:
         """Take in a letter that another carries, if it may: else a liar's letters could hold letters without end."""
         try:
             fits = header_of(signed.letter).kind is kind
-        except BadLetter:
+        except BadMessage:
             fits = False
         if fits:
             self.take(signed, where)

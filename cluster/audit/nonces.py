@@ -10,13 +10,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.audit import drills
-from cluster.audit.record_logs import Chain, Entry
+from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
-from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.codec import BadMessage, open_inner
 from cluster.messages.kinds import Kind, Nonces, Order, PartialSignatures
 from cluster.records.drills import DrillSigned
-from cluster.records.journal import SignedKept
+from cluster.records.journal import SignedRecord
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject
 from cluster.wallets.scheme import Blame, Signer
@@ -50,7 +50,7 @@ def every_nonce(run: Run) -> Result:
     result = Result("N3", "nonces used")
     met, unseen = _Met(), 0
     for chain in run.of_role("node"):
-        for entry, kept in chain.of(SignedKept):
+        for entry, kept in chain.of(SignedRecord):
             met.note(chain.identity, kept.pubnonces, kept.session_id, chain.file, entry.height)
             if kept.order_digest in run.letters.orders:
                 _check(run, chain, entry, kept, result)
@@ -80,14 +80,14 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
     inside = []
     for entry in order.entries:
         try:
-            letter = open_inner(entry.nonces, Kind.NONCES)
-        except BadLetter as bad:
+            message = open_inner(entry.nonces, Kind.NONCES)
+        except BadMessage as bad:
             return str(bad)
-        participant = subject.wallet.charter.participant(letter.header.sender)
-        assert isinstance(letter.body, Nonces)
+        participant = subject.wallet.charter.participant(message.header.sender)
+        assert isinstance(message.body, Nonces)
         if participant is None:
             return "it names a signer who is no member"
-        inside.append(Signer(participant, letter.body.pubnonces))
+        inside.append(Signer(participant, message.body.pubnonces))
     quorum = frozenset((*(signer.participant for signer in inside), *order.outsiders))
     signers = (*inside, *subject.outside(quorum))
     try:
@@ -96,7 +96,7 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
         return str(bad)
 
 
-def _check(run: Run, chain: Chain, entry: Entry, kept: SignedKept, result: Result) -> None:
+def _check(run: Run, chain: RecordLog, entry: Entry, kept: SignedRecord, result: Result) -> None:
     """A record against the order that it names."""
     order, _ = run.letters.orders[kept.order_digest]
     asked = session_of(run, order, kept.request_id)

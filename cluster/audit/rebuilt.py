@@ -19,11 +19,11 @@ def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:
     chains = [chain for chain in run.chains if chain.identity == identity]
     if not any(chain.rebuilt_at is not None for chain in chains):
         return frozenset()
-    spoke = {boot_id for sender, boot_id in run.letters.boot_letters if sender == identity}
+    spoke = {boot_id for sender, boot_id in run.letters.boot_messages if sender == identity}
     return frozenset(spoke.difference(*(chain.boots for chain in chains)))
 
 
-def say_lost(run: Run, result: Result) -> None:
+def send_lost(run: Run, result: Result) -> None:
     """Name each loss: as a gap where letters of that time are at hand, and else as worth knowing."""
     for chain in run.of_role("coordinator"):
         height = chain.rebuilt_at

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from cluster.records.clocks import BootKept, RecoveredKept
+from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.journal import read
 from cluster.records.log import GENESIS, Body, Head, Record, record_hash
 
@@ -51,7 +51,7 @@ class Entry:
 
 
 @dataclass(slots=True)
-class Chain:
+class RecordLog:
     """A chain whose owner is known."""
 
     source: ChainFile
@@ -81,26 +81,26 @@ class Chain:
     @property
     def boots(self) -> frozenset[bytes]:
         """The boot ids of all its starts."""
-        return frozenset(body.boot_id for _, body in self.of(BootKept))
+        return frozenset(body.boot_id for _, body in self.of(BootRecord))
 
     @property
     def rebuilt_at(self) -> int | None:
         """Which record says, before any start, that a coordinator's database was lost and begins anew; None: none."""
         for entry in self.entries if self.role == "coordinator" else ():
             match entry.body:
-                case RecoveredKept():
+                case RecoveredRecord():
                     return entry.height
-                case BootKept():
+                case BootRecord():
                     return None
                 case _:
                     pass
         return None
 
-    def succeeds(self, other: Chain) -> bool:
+    def succeeds(self, other: RecordLog) -> bool:
         """Whether this is a rebuilt coordinator's, and the other that of a life before: they share no start."""
         return self.rebuilt_at is not None and not self.boots & other.boots
 
-    def begins(self, other: Chain) -> bool:
+    def begins(self, other: RecordLog) -> bool:
         """Whether the other goes on where this one ends."""
         mine, theirs = self.source.rows, other.source.rows
         return len(mine) <= len(theirs) and all(

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from cluster.audit.messages import Letters
-from cluster.audit.record_logs import Chain, ChainFile, entries_of, heads_of
+from cluster.audit.messages import Messages
+from cluster.audit.record_logs import ChainFile, RecordLog, entries_of, heads_of
 from cluster.audit.wallets import complete_wallets
-from cluster.messages.codec import BadLetter, decode, header_of, open_inner
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.codec import BadMessage, decode, header_of, open_inner
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.messages.transcripts import Transcript
-from cluster.records.clocks import BootKept
-from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineKept
+from cluster.records.clocks import BootRecord
+from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineRecord
 from cluster.records.journal import (
-    CharterKept,
-    ComplaintKept,
-    FinalKept,
+    CharterRecord,
+    ComplaintRecord,
+    FinalRecord,
     KeygenStarted,
-    RequestKept,
-    RosterKept,
-    SignedKept,
-    UsedKept,
+    RequestRecord,
+    RosterRecord,
+    SignedRecord,
+    UsedRecord,
 )
 from cluster.records.log import Body
 from cluster.requests.bad_request import BadRequest
@@ -51,12 +51,12 @@ class Run:
     """Everything that the rules go by."""
 
     roster: Roster
-    chains: tuple[Chain, ...]
-    letters: Letters
+    chains: tuple[RecordLog, ...]
+    letters: Messages
     wallets: dict[bytes, Wallet]
     transcripts: int
     read_texts: ReadTexts
-    _letters_of: dict[bytes, list[SignedLetter]] = field(default_factory=dict)
+    _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
 
@@ -66,28 +66,28 @@ class Run:
         sources, spoken = tuple(chains), tuple(transcripts)
         entries = {source.file: entries_of(source) for source in sources}
         roster = _roster([(file, e.body) for file, (found, _) in entries.items() for e in found])
-        letters = Letters(roster)
+        messages = Messages(roster)
         for one in spoken:
-            letters.hear(one.file, one.transcript.frames)
-        boots = dict(letters.boots)
+            messages.receive(one.file, one.transcript.frames)
+        boots = dict(messages.boots)
         for file, (found, _) in entries.items():
             for entry in found:
                 for signed in _evidence(entry.body):
-                    letters.take(signed, f"{file} record {entry.height}")
+                    messages.take(signed, f"{file} record {entry.height}")
                     _boot_of(signed, boots)
         owned = []
         for source in sources:
             found, senseless = entries[source.file]
             identity = _owner(source, [e.body for e in found], boots, roster)
             role, name = roster.role_of(identity), roster.name_of(identity)
-            owned.append(Chain(source, identity, name, role, found, heads_of(source), senseless))
-        run = cls(roster, tuple(owned), letters, complete_wallets(owned, letters), len(spoken), read_texts)
+            owned.append(RecordLog(source, identity, name, role, found, heads_of(source), senseless))
+        run = cls(roster, tuple(owned), messages, complete_wallets(owned, messages), len(spoken), read_texts)
         run._note_requests()
         return run
 
     # Who.
 
-    def of_role(self, *roles: str) -> Iterator[Chain]:
+    def of_role(self, *roles: str) -> Iterator[RecordLog]:
         """The chains of these roles; of two copies of one chain only the longer."""
         for chain in self.chains:
             if chain.role in roles and not any(
@@ -96,11 +96,11 @@ class Run:
             ):
                 yield chain
 
-    def _stands_for(self, other: Chain, chain: Chain) -> bool:
+    def _stands_for(self, other: RecordLog, chain: RecordLog) -> bool:
         longer = len(other.entries) > len(chain.entries)
         return chain.begins(other) and (longer or self.chains.index(other) < self.chains.index(chain))
 
-    def chains_of(self, identity: bytes) -> tuple[Chain, ...]:
+    def chains_of(self, identity: bytes) -> tuple[RecordLog, ...]:
         """The chains of one machine: one, unless it forked."""
         return tuple(chain for chain in self.of_role("node", "coordinator") if chain.identity == identity)
 
@@ -122,7 +122,7 @@ class Run:
 
         `used` are the wallet's next indexes as a machine knew them; else the highest of the run.
         """
-        signed = self._letters_of.get(request_id)
+        signed = self._messages_of.get(request_id)
         if signed is None:
             return "no request of that id stands in any of these databases"
         wallet_id = header_of(signed[0].letter).wallet_id
@@ -134,39 +134,39 @@ class Run:
 
     def lacks_wallet(self, request_id: bytes) -> bool:
         """Whether nothing here proves a request's wallet, and a missing or lost file may: no reason to accuse."""
-        signed = self._letters_of.get(request_id)
+        signed = self._messages_of.get(request_id)
         if signed is None or header_of(signed[0].letter).wallet_id in self.wallets:
             return False
         return bool(self.missing("node") or self.missing("coordinator") or self.rebuilt)
 
-    def _read(self, letters: list[SignedLetter], used: tuple[int, int]) -> Subject | str:
+    def _read(self, messages: list[SignedMessage], used: tuple[int, int]) -> Subject | str:
         why = ""
-        for signed in letters:
+        for signed in messages:
             try:
-                letter = open_inner(signed, Kind.REQUEST)
-                wallet = self.wallets.get(letter.header.wallet_id)
-                if self.roster.role_of(letter.header.sender) not in {"client", "node"}:  # a node's rescue
+                message = open_inner(signed, Kind.REQUEST)
+                wallet = self.wallets.get(message.header.wallet_id)
+                if self.roster.role_of(message.header.sender) not in {"client", "node"}:  # a node's rescue
                     why = "it is not from a client of the roster, nor a node's rescue"
                 elif wallet is None:
                     why = "its wallet is not proven by any database or transcript here"
                 else:
-                    return understand(wallet.having_used(*used), letter)
-            except (BadLetter, BadRequest) as bad:
+                    return understand(wallet.having_used(*used), message)
+            except (BadMessage, BadRequest) as bad:
                 why = str(bad)
         return why
 
     def _note_requests(self) -> None:
         for chain in self.chains:
-            for _, kept in chain.of(RequestKept):
+            for _, kept in chain.of(RequestRecord):
                 try:
                     request_id = header_of(kept.request.letter).request_id
-                except BadLetter:
+                except BadMessage:
                     continue
-                known = self._letters_of.setdefault(request_id, [])
+                known = self._messages_of.setdefault(request_id, [])
                 if kept.request not in known:
                     known.append(kept.request)
             for entry in chain.entries:
-                if isinstance(entry.body, FinalKept | SignedKept | UsedKept):
+                if isinstance(entry.body, FinalRecord | SignedRecord | UsedRecord):
                     receive, change = self._used.get(entry.wallet_id, (0, 0))
                     body = entry.body
                     self._used[entry.wallet_id] = (
@@ -179,7 +179,7 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
     """The roster on record: one, as nobody can change it; the writer of another would say who counts."""
     found: dict[bytes, tuple[str, Roster]] = {}
     for file, body in bodies:
-        if isinstance(body, RosterKept) and body.roster not in found:
+        if isinstance(body, RosterRecord) and body.roster not in found:
             try:
                 found[body.roster] = (file, decode(body.roster, Roster))
             except ValueError as error:
@@ -196,10 +196,10 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
     return first
 
 
-def _evidence(body: Body) -> tuple[SignedLetter, ...]:
+def _evidence(body: Body) -> tuple[SignedMessage, ...]:
     """The letters that a record holds."""
     match body:
-        case ComplaintKept(evidence=evidence):
+        case ComplaintRecord(evidence=evidence):
             return evidence
         case KeygenStarted(consents=consents):
             return consents
@@ -207,22 +207,22 @@ def _evidence(body: Body) -> tuple[SignedLetter, ...]:
             return tuple(one.letter for one in heads)
         case PeerDoubted(newer=newer, older=older):
             return newer, older
-        case QuarantineKept(letter=letter) if letter is not None:
-            return (letter,)
-        case RequestKept(request=request) | CharterKept(request=request):
+        case QuarantineRecord(letter=message) if message is not None:
+            return (message,)
+        case RequestRecord(request=request) | CharterRecord(request=request):
             return (request,)
         case _:
             return ()
 
 
-def _boot_of(signed: SignedLetter, boots: dict[bytes, set[bytes]]) -> None:
+def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
     """A letter says whose a boot id is, if its signature is good."""
     try:
         header = header_of(signed.letter)
         if header.boot_id not in boots:
             open_inner(signed, header.kind)
             boots[header.boot_id] = {header.sender}
-    except BadLetter:
+    except BadMessage:
         pass
 
 
@@ -231,7 +231,7 @@ def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]]
     shown = {
         identity
         for body in bodies
-        if isinstance(body, BootKept)
+        if isinstance(body, BootRecord)
         for identity in boots.get(body.boot_id, ())
         if roster.role_of(identity)
     }

@@ -13,14 +13,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from cluster.audit.budget_model import Spend, at_most, breaches, inside, layers, limits, part_of, start_of
-from cluster.audit.record_logs import Chain, Entry
+from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
 from cluster.audit.window_totals import RuleTotals
-from cluster.records.clocks import HourKept, RecoveredKept
-from cluster.records.journal import AnswerKept, FinalKept, PolicyKept, SignedKept, UsedKept
+from cluster.records.clocks import HourRecord, RecoveredRecord
+from cluster.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.records.log import NO_WALLET
-from cluster.records.sources import ChainFactsKept, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, SpentUnheard
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
@@ -32,7 +32,7 @@ from policy.profile.windows import Velocity
 class _Book:
     """What one node had signed of each wallet, and by what it went, while its chain is read."""
 
-    policies: dict[bytes, PolicyKept] = field(default_factory=dict)
+    policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
     spends: dict[bytes, list[Spend]] = field(default_factory=dict)
     used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
     yes: dict[bytes, bool] = field(default_factory=dict)
@@ -90,7 +90,7 @@ class _Profiles:
         self._run = run
         self._read: dict[tuple[str, str], Profile | None] = {}
 
-    def of(self, kept: PolicyKept) -> Profile | None:
+    def of(self, kept: PolicyRecord) -> Profile | None:
         """The profile; None where it no longer loads, so that the digest shows nothing."""
         key = (kept.text, kept.base)
         if key not in self._read:
@@ -101,47 +101,47 @@ class _Profiles:
         return self._read[key]
 
 
-def _node(run: Run, chain: Chain, profiles: _Profiles, result: Result) -> _Book:
+def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _Book:
     book = _Book()
     for entry in chain.entries:
         match entry.body:
-            case PolicyKept() as kept:
+            case PolicyRecord() as kept:
                 book.policies[entry.wallet_id] = kept
                 profile = profiles.of(kept)
                 if profile is None or profile.digest != kept.digest:
                     text = "a profile on record is not the one of its digest"
                     result.findings.append(Finding(chain.name, chain.file, text, entry.height))
-            case RecoveredKept(at_ms=at_ms, confirmed=confirmed):
+            case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
-            case HourKept(ahead_ms=ahead_ms):
+            case HourRecord(ahead_ms=ahead_ms):
                 book.ahead_ms = ahead_ms
-            case AnswerKept(spend_id=spend_id, yes=yes):
+            case AnswerRecord(spend_id=spend_id, yes=yes):
                 book.yes[spend_id] = yes
-            case ChainFactsKept(request_id=request_id, height=height):
+            case ChainFactsRecord(request_id=request_id, height=height):
                 book.heights[request_id] = height
             case SpentUnheard() as spent:
                 book.unheard.add(spent.txid)
                 book.add(entry.wallet_id, _as_found(spent))
-            case SignedKept() as kept:
+            case SignedRecord() as kept:
                 _signed(run, chain, entry, kept, book, profiles, result)
                 _saw(book, entry.wallet_id, kept)
-            case FinalKept() | UsedKept() as kept:
+            case FinalRecord() | UsedRecord() as kept:
                 _saw(book, entry.wallet_id, kept)
             case _:
                 pass
     return book
 
 
-def _saw(book: _Book, wallet_id: bytes, kept: SignedKept | FinalKept | UsedKept) -> None:
+def _saw(book: _Book, wallet_id: bytes, kept: SignedRecord | FinalRecord | UsedRecord) -> None:
     receive, change = book.used.get(wallet_id, (0, 0))
     book.used[wallet_id] = (max(receive, kept.next_receive), max(change, kept.next_change))
 
 
 def _signed(
     run: Run,
-    chain: Chain,
+    chain: RecordLog,
     entry: Entry,
-    kept: SignedKept,
+    kept: SignedRecord,
     book: _Book,
     profiles: _Profiles,
     result: Result,
@@ -188,7 +188,7 @@ def _signed(
             broken(f"signed beyond its part of a limit: {said}")
 
 
-def _is_rescue(run: Run, kept: SignedKept, profile: Profile) -> bool:
+def _is_rescue(run: Run, kept: SignedRecord, profile: Profile) -> bool:
     """Whether it is what the profile lets a rescue be, which no budget stops once the owner has said yes."""
     subject = run.subject(kept.request_id)
     rules = [layer.rescue for layer in layers(profile) if layer.rescue is not None]
@@ -199,7 +199,7 @@ def _is_rescue(run: Run, kept: SignedKept, profile: Profile) -> bool:
     )
 
 
-def _is_refund(run: Run, kept: SignedKept) -> bool:
+def _is_refund(run: Run, kept: SignedRecord) -> bool:
     """Whether it only takes coins back out of a swap, which no budget stops either."""
     subject = run.subject(kept.request_id)
     return not isinstance(subject, str) and subject.spend.is_refund and not kept.payments
@@ -222,7 +222,7 @@ def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
     return part_of(limit, layer, t=max(1, min(ways)), n=wallet.charter.n)
 
 
-def _spend(run: Run, kept: SignedKept, used: tuple[int, int]) -> Spend | str:
+def _spend(run: Run, kept: SignedRecord, used: tuple[int, int]) -> Spend | str:
     """The spend as its client signed it; a text where the record says another."""
     for indexes in (None, used):
         subject = run.subject(kept.request_id, indexes)
@@ -252,7 +252,7 @@ def _as_asked(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: boo
     )
 
 
-def _as_kept(kept: SignedKept) -> Spend:
+def _as_kept(kept: SignedRecord) -> Spend:
     return Spend(
         kept.spend_id,
         kept.budget_ms,
@@ -353,7 +353,7 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     ]
 
 
-def _lock_of(run: Run, kept: SignedKept) -> int | None:
+def _lock_of(run: Run, kept: SignedRecord) -> int | None:
     """The height that a node without a chain may count: an offline one goes by the spend's lock time."""
     subject = run.subject(kept.request_id)
     return None if isinstance(subject, str) else subject.spend.locktime or None

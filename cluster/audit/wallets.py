@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.audit.messages import Letters
-from cluster.audit.record_logs import Chain
+from cluster.audit.messages import Messages
+from cluster.audit.record_logs import RecordLog
 from cluster.messages.codec import decode
 from cluster.messages.kinds import KeygenFinal, Kind
 from cluster.records.held import WalletHeld
-from cluster.records.journal import WalletComplete, WalletKept
+from cluster.records.journal import WalletComplete, WalletRecord
 from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import KeygenTrouble
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
-def complete_wallets(chains: Iterable[Chain], letters: Letters) -> dict[bytes, Wallet]:
+def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[bytes, Wallet]:
     """Every wallet that these files prove, by id; nothing is believed of one that is not acknowledged by all."""
     charters: dict[bytes, dict[bytes, None]] = {}
     data: dict[bytes, dict[bytes, None]] = {}
     acks: dict[bytes, dict[tuple[bytes, ...], None]] = {}
     for chain in chains:
-        for entry, kept in chain.of(WalletKept):
+        for entry, kept in chain.of(WalletRecord):
             charters.setdefault(entry.wallet_id, {})[kept.charter] = None
             if chain.role != "node":  # a node's is sealed
                 data.setdefault(entry.wallet_id, {})[kept.recovery_data] = None
@@ -30,7 +30,7 @@ def complete_wallets(chains: Iterable[Chain], letters: Letters) -> dict[bytes, W
             data.setdefault(entry.wallet_id, {})[held.recovery_data] = None
         for entry, complete in chain.of(WalletComplete):
             acks.setdefault(entry.wallet_id, {})[complete.acks] = None
-    for spoken in letters.of(Kind.KEYGEN_FINAL):
+    for spoken in messages.of(Kind.KEYGEN_FINAL):
         assert isinstance(spoken.letter.body, KeygenFinal)
         wallet_id = spoken.letter.header.wallet_id
         data.setdefault(wallet_id, {})[spoken.letter.body.recovery_data] = None

@@ -12,7 +12,7 @@ from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, State, nodes_of
 from cluster.coordinator.news import News
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.signing_replies import Telling
+from cluster.coordinator.signing_replies import SigningReplies
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.kinds import Decision, Final, Kind, Propose
@@ -28,7 +28,7 @@ MOST_PATIENCE_MS = 5_000
 class Asking:
     """For each wallet, and each way to spend it, who signed last."""
 
-    def __init__(self, presence: Presence, choice: Choice, voice: Telling) -> None:
+    def __init__(self, presence: Presence, choice: Choice, voice: SigningReplies) -> None:
         self._presence = presence
         self._choice = choice
         self._voice = voice
@@ -51,7 +51,7 @@ class Asking:
             self._signed.pop(_key(job), None)
             self.news.before_asking(job.spared, turn)
             for node in sorted(job.spared):
-                self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
             job.spared = frozenset()
 
     def due_ms(self, job: Job) -> int:

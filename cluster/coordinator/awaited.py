@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.job import Job
 from cluster.coordinator.plans import Stage
 from cluster.machine.step import Now
-from cluster.messages.kinds import Decision, SignedLetter
+from cluster.messages.kinds import Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
     return found
 
 
-def said_by_others(coordinator: Coordinator, node: bytes) -> list[SignedLetter]:
+def said_by_others(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     """The other nodes' newest verdicts on what is open for a node, as they signed them."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
@@ -39,13 +39,13 @@ class _Drill:
     """One drill: its round, who answered it, who signs it, and what came of those before."""
 
     wallet: Wallet
-    request: Letter
+    request: Message
     number: int = -1
     since_ms: int = 0
-    nonces: dict[int, Letter] = field(default_factory=dict)
+    nonces: dict[int, Message] = field(default_factory=dict)
     signers: tuple[Entry, ...] = ()
     psigs: dict[int, tuple[bytes, ...]] = field(default_factory=dict)
-    answers: dict[bytes, Letter] = field(default_factory=dict)
+    answers: dict[bytes, Message] = field(default_factory=dict)
     rounds: list[DrillRound] = field(default_factory=list)
     failed: set[int] = field(default_factory=set)
     final: DrillFinal | None = None
@@ -70,21 +70,21 @@ class DrillHolder:
         self._wallets = wallets
         self._drills: dict[bytes, _Drill] = {}
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """A client's request, or a node's answer; raises BadLetter when it makes no sense."""
-        body = letter.body
-        if letter.header.kind is Kind.DRILL_REQUEST:
-            self._request(letter, turn)
+    def receive(self, message: Message, turn: Turn) -> None:
+        """A client's request, or a node's answer; raises BadMessage when it makes no sense."""
+        body = message.body
+        if message.header.kind is Kind.DRILL_REQUEST:
+            self._request(message, turn)
             return
-        drill = self._drills.get(letter.header.request_id)
+        drill = self._drills.get(message.header.request_id)
         charter = None if drill is None else drill.wallet.charter
-        participant = None if charter is None else charter.participant(letter.header.sender)
+        participant = None if charter is None else charter.participant(message.header.sender)
         if drill is None:
-            raise BadLetter("drill-unknown", "no such drill goes on here")
+            raise BadMessage("drill-unknown", "no such drill goes on here")
         if participant is None:
-            raise BadLetter("drill-stranger", "not this node's drill")
+            raise BadMessage("drill-stranger", "not this node's drill")
         if isinstance(body, DrillNonces):
-            self._nonces(drill, participant, letter, body)
+            self._nonces(drill, participant, message, body)
         elif isinstance(body, DrillPsigs):
             self._psigs(drill, participant, body, turn)
         self._go_on(drill, turn)
@@ -96,26 +96,26 @@ class DrillHolder:
         open_ = [drill.since_ms + PATIENCE_MS for drill in self._drills.values() if drill.final is None]
         return min(open_, default=None)
 
-    def _request(self, letter: Letter, turn: Turn) -> None:
-        read_request(letter, self._roster.cluster_id, turn.now.wall_ms)
-        drill = self._drills.get(letter.header.request_id)
+    def _request(self, message: Message, turn: Turn) -> None:
+        read_request(message, self._roster.cluster_id, turn.now.wall_ms)
+        drill = self._drills.get(message.header.request_id)
         if drill is not None:
             self._tell_client(drill, turn)
             return
-        wallet = self._wallets.get(letter.header.wallet_id)
+        wallet = self._wallets.get(message.header.wallet_id)
         if wallet is None or not wallet.may_sign:
-            if self._presence.may_bring(letter.header.wallet_id, self._roster):
-                self._say(Kind.BUSY, letter.header.sender, Busy(10_000), letter, turn)
+            if self._presence.may_bring(message.header.wallet_id, self._roster):
+                self._send(Kind.BUSY, message.header.sender, Busy(10_000), message, turn)
             else:
                 rejected = Status(Told.REJECTED, ("request-wallet",), ())
-                self._say(Kind.STATUS, letter.header.sender, rejected, letter, turn)
+                self._send(Kind.STATUS, message.header.sender, rejected, message, turn)
             return
         if sum(one.final is None for one in self._drills.values()) >= MAX_DRILLS:
-            self._say(Kind.BUSY, letter.header.sender, Busy(10_000), letter, turn)
+            self._send(Kind.BUSY, message.header.sender, Busy(10_000), message, turn)
             return
         while len(self._drills) >= MAX_DRILLS:
             self._drills.pop(next(one.id for one in self._drills.values() if one.final is not None))
-        drill = self._drills[letter.header.request_id] = _Drill(wallet, letter)
+        drill = self._drills[message.header.request_id] = _Drill(wallet, message)
         self._next_round(drill, turn)
 
     def _next_round(self, drill: _Drill, turn: Turn) -> None:
@@ -128,18 +128,18 @@ class DrillHolder:
         propose = DrillPropose(drill.request.signed, drill.number)
         for participant in self._asked(drill):
             identity = drill.wallet.charter.members[participant].identity
-            self._say(Kind.DRILL_PROPOSE, identity, propose, drill.request, turn)
+            self._send(Kind.DRILL_PROPOSE, identity, propose, drill.request, turn)
 
     def _asked(self, drill: _Drill) -> list[int]:
         return sorted(drill.wallet.routes[""].nodes - drill.failed)
 
-    def _nonces(self, drill: _Drill, participant: int, letter: Letter, body: DrillNonces) -> None:
+    def _nonces(self, drill: _Drill, participant: int, message: Message, body: DrillNonces) -> None:
         if drill.final is not None or body.round != drill.number or drill.signers:
             return
-        drill.answers[letter.header.sender] = letter
+        drill.answers[message.header.sender] = message
         group = drill.wallet.routes[""].group
         if len(body.pubnonces) == 1 and group.takes_nonces(body.pubnonces):
-            drill.nonces[participant] = letter
+            drill.nonces[participant] = message
         else:
             drill.failed.add(participant)
 
@@ -190,32 +190,32 @@ class DrillHolder:
 
     def _order(self, drill: _Drill, chosen: frozenset[int], turn: Turn) -> None:
         drill.since_ms = turn.now.monotonic_ms
-        letters = {participant: drill.nonces[participant] for participant in sorted(chosen)}
-        drill.signers = tuple(Entry(p, _pubnonces(letter)) for p, letter in letters.items())
-        order = DrillOrder(drill.number, tuple(letter.signed for letter in letters.values()))
-        for participant in letters:
+        messages = {participant: drill.nonces[participant] for participant in sorted(chosen)}
+        drill.signers = tuple(Entry(p, _pubnonces(message)) for p, message in messages.items())
+        order = DrillOrder(drill.number, tuple(message.signed for message in messages.values()))
+        for participant in messages:
             identity = drill.wallet.charter.members[participant].identity
-            self._say(Kind.DRILL_ORDER, identity, order, drill.request, turn)
+            self._send(Kind.DRILL_ORDER, identity, order, drill.request, turn)
 
     def _end(self, drill: _Drill, turn: Turn) -> None:
         members = drill.wallet.charter.members
         failed = tuple(members[i].identity for i in sorted(drill.failed - drill.proven))
-        answers = tuple(letter.signed for letter in drill.answers.values())
+        answers = tuple(message.signed for message in drill.answers.values())
         drill.final = DrillFinal(tuple(drill.rounds), answers, failed)
         self._tell_client(drill, turn)
         for member in members:
-            self._say(Kind.DRILL_FINAL, member.identity, drill.final, drill.request, turn)
+            self._send(Kind.DRILL_FINAL, member.identity, drill.final, drill.request, turn)
 
     def _tell_client(self, drill: _Drill, turn: Turn) -> None:
         if drill.final is not None:
-            self._say(Kind.DRILL_FINAL, drill.request.header.sender, drill.final, drill.request, turn)
+            self._send(Kind.DRILL_FINAL, drill.request.header.sender, drill.final, drill.request, turn)
 
     @staticmethod
-    def _say(kind: Kind, addressee: bytes, body: Body, about: Letter, turn: Turn) -> None:
+    def _send(kind: Kind, addressee: bytes, body: Body, about: Message, turn: Turn) -> None:
         header = about.header
-        turn.tell_of(header, kind, addressee, body)
+        turn.send_about(header, kind, addressee, body)
 
 
-def _pubnonces(letter: Letter) -> tuple[bytes, ...]:
-    assert isinstance(letter.body, DrillNonces)
-    return letter.body.pubnonces
+def _pubnonces(message: Message) -> tuple[bytes, ...]:
+    assert isinstance(message.body, DrillNonces)
+    return message.body.pubnonces

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import KINDS, Kind
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import understand
@@ -27,10 +27,10 @@ def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:
     return order > KINDS[Kind.ORDER].cap or _HEADER_BYTES + parts > KINDS[Kind.PARTLY_SIGNED].cap
 
 
-def fault_of(wallet: Wallet, letter: Letter) -> str:
+def fault_of(wallet: Wallet, message: Message) -> str:
     """Why a request cannot be signed here, as a code; "" when it can."""
     try:
-        subject = understand(wallet, letter)
+        subject = understand(wallet, message)
     except BadRequest as bad:
         return bad.code
     return "request-inputs" if is_too_large(wallet, subject.route, subject.count) else ""

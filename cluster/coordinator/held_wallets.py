@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.coordinator.plans import MAX_MAKINGS, Making, Makings, Stage
+from cluster.coordinator.plans import MAX_MAKINGS, Keygen, Keygens, Stage
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, decode, open_inner
+from cluster.messages.codec import BadMessage, Message, decode, open_inner
 from cluster.messages.kinds import (
     HeldWallet,
     HeldWalletId,
@@ -16,7 +16,7 @@ from cluster.messages.kinds import (
     Kind,
 )
 from cluster.records.held import WalletHeld
-from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedKept, WalletComplete
+from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedRecord, WalletComplete
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
@@ -41,7 +41,7 @@ class _Doubted:
 class HeldWallets:
     """Takes wallets from nodes, and what they say of used addresses."""
 
-    def __init__(self, roster: Roster, makings: Makings) -> None:
+    def __init__(self, roster: Roster, makings: Keygens) -> None:
         self._roster = roster
         self._makings = makings
         self._used: dict[bytes, dict[bytes, HeldWalletId]] = {}
@@ -53,22 +53,22 @@ class HeldWallets:
         return known is None or not known.may_sign
 
     def take(self, node: bytes, held: HeldWallet, turn: Turn) -> None:
-        """Take a wallet that is not here yet from a node; BadLetter says why it proves nothing."""
+        """Take a wallet that is not here yet from a node; BadMessage says why it proves nothing."""
         if len(self._makings.all) >= MAX_MAKINGS:
-            raise BadLetter("held-wallet", "there are too many wallets here")
+            raise BadMessage("held-wallet", "there are too many wallets here")
         try:
             charter = decode(held.charter, Charter)
             check_charter(charter, self._roster)
             wallet = read_wallet(charter, held.recovery_data, known_keys(self._makings.wallets))
         except (ValueError, RosterError, KeygenTrouble):
-            raise BadLetter("held-wallet", "it is no wallet of this cluster") from None
+            raise BadMessage("held-wallet", "it is no wallet of this cluster") from None
         known = self._makings.wallets.get(charter.wallet_id)
         if known is not None and (known.may_sign or not held.acks):
             return
         if held.acks and not wallet.acknowledged(held.acks):
-            raise BadLetter("held-wallet", "its members have not acknowledged it")
+            raise BadMessage("held-wallet", "its members have not acknowledged it")
         if held.request and not self._was_proposed(held):
-            raise BadLetter("held-wallet", "no client proposed it")
+            raise BadMessage("held-wallet", "no client proposed it")
         if not held.acks and not held.request:
             self._doubt(node, held, wallet)
             return
@@ -88,19 +88,19 @@ class HeldWallets:
             if not self._doubted[old].brought_by:
                 del self._doubted[old]
 
-    def acknowledged(self, letter: Letter, ack: bytes, turn: Turn) -> None:
+    def acknowledged(self, message: Message, ack: bytes, turn: Turn) -> None:
         """A member stands by a wallet that nobody vouched for: once as many do as sign, at least one is honest."""
-        charter = letter.header.request_id
+        charter = message.header.request_id
         offers = {offer: one for offer, one in self._doubted.items() if offer[0] == charter}
         if not offers:
-            raise BadLetter("keygen-unknown", "no such wallet was proposed here")
+            raise BadMessage("keygen-unknown", "no such wallet was proposed here")
         for offer, doubted in offers.items():
-            participant = doubted.wallet.charter.participant(letter.header.sender)
+            participant = doubted.wallet.charter.participant(message.header.sender)
             if participant is not None and doubted.wallet.acknowledged_by(participant, ack):
                 doubted.acks[participant] = ack
                 self._settle(offer, doubted, turn)
                 return
-        raise BadLetter("keygen-ack", "the acknowledgement is not for this recovery data")
+        raise BadMessage("keygen-ack", "the acknowledgement is not for this recovery data")
 
     def _settle(self, offer: tuple[bytes, bytes], doubted: _Doubted, turn: Turn) -> None:
         """Keep it once enough members stand by it."""
@@ -126,10 +126,10 @@ class HeldWallets:
         entries += [WalletComplete(now_ms, held.acks)] if held.acks else []
         entries += [CopyConfirmed(now_ms, ack) for ack in acks]
         for entry in entries:
-            turn.note(entry, charter.wallet_id)
+            turn.store(entry, charter.wallet_id)
         self._catch_up(wallet, turn)
 
-    def _others(self, charter: Charter) -> list[Making]:
+    def _others(self, charter: Charter) -> list[Keygen]:
         """What was proposed under the id of a wallet that is another: a stolen client chooses any."""
         same_id = (one for one in self._makings.all.values() if one.charter.wallet_id == charter.wallet_id)
         return [one for one in same_id if one.charter != charter and one.stage != Stage.FAILED]
@@ -137,13 +137,13 @@ class HeldWallets:
     def _was_proposed(self, held: HeldWallet) -> bool:
         """Whether an enrolled client signed that it wants exactly this charter."""
         for signed in held.request:
-            letter = open_inner(signed, Kind.KEYGEN_REQUEST)
-            assert isinstance(letter.body, KeygenRequest)
-            enrolled = self._roster.client(letter.header.sender) is not None
-            return enrolled and letter.body.charter == held.charter
+            message = open_inner(signed, Kind.KEYGEN_REQUEST)
+            assert isinstance(message.body, KeygenRequest)
+            enrolled = self._roster.client(message.header.sender) is not None
+            return enrolled and message.body.charter == held.charter
         return False
 
-    def hear_used(self, node: bytes, held: tuple[HeldWalletId, ...], turn: Turn) -> None:
+    def receive_used(self, node: bytes, held: tuple[HeldWalletId, ...], turn: Turn) -> None:
         """A node says which addresses it has seen used; so many as t nodes say are, count."""
         self._used[node] = {one.wallet_id: one for one in held}
         for one in held:
@@ -155,4 +155,4 @@ class HeldWallets:
         """Count the addresses as used that enough of its members say are."""
         known, used = self._makings.wallets[wallet.wallet_id], vouched_indexes(wallet.charter, self._used)
         if used is not None and known.having_used(*used) is not known:
-            turn.note(UsedKept(turn.now.wall_ms, *used), wallet.wallet_id)
+            turn.store(UsedRecord(turn.now.wall_ms, *used), wallet.wallet_id)

@@ -15,7 +15,7 @@ from cluster.messages.kinds import (
     Kind,
     Nonces,
     Order,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
     Verdict,
 )
@@ -53,7 +53,7 @@ def nodes_of(wallet: Wallet, route: Route) -> tuple[bytes, ...]:
     return tuple(m.identity for i, m in enumerate(wallet.charter.members) if i in route.nodes)
 
 
-Answered = tuple[tuple[bytes, ...], SignedLetter]
+Answered = tuple[tuple[bytes, ...], SignedMessage]
 """A node's partial signatures in a session, and the letter in which it signed them."""
 
 
@@ -88,13 +88,13 @@ class Job:
     """One request as the coordinator sees it."""
 
     subject: Subject
-    request: SignedLetter
+    request: SignedMessage
     expires_at_ms: int
     made_at_ms: int
     state: State = State.OPEN
     codes: tuple[str, ...] = ()
-    verdicts: dict[bytes, tuple[Verdict, SignedLetter]] = field(default_factory=dict)
-    nonces: dict[bytes, tuple[Nonces, SignedLetter]] = field(default_factory=dict)
+    verdicts: dict[bytes, tuple[Verdict, SignedMessage]] = field(default_factory=dict)
+    nonces: dict[bytes, tuple[Nonces, SignedMessage]] = field(default_factory=dict)
     arrivals: list[bytes] = field(default_factory=list)
     sessions: list[Session] = field(default_factory=list)
     culprits: dict[bytes, str] = field(default_factory=dict)

@@ -15,19 +15,19 @@ from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
 from cluster.messages.codec import header_of, open_inner
-from cluster.messages.kinds import Final, Kind, SignedLetter, SignerPart
+from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.records.journal import (
-    ClosedKept,
-    ComplaintKept,
-    CosigningKept,
-    FinalKept,
-    PersonSaidKept,
-    RequestKept,
+    ClosedRecord,
+    ComplaintRecord,
+    CosigningRecord,
+    FinalRecord,
+    PersonSaidRecord,
+    RequestRecord,
 )
 from cluster.records.log import Body
-from cluster.records.past import Chain
-from cluster.records.snapshots import SnapshotKept
-from cluster.requests.request_store import FAILED_WINDOW_MS, Shelf, Trace
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
+from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
 from cluster.requests.subject import understand
 from cluster.wallets.wallet import Wallet
 
@@ -47,16 +47,16 @@ class JobTrace(Trace):
     `next_indexes` are those of its wallet when it came: what counted as the wallet's own then does so for good.
     """
 
-    request: SignedLetter | None = None
+    request: SignedMessage | None = None
     next_indexes: tuple[int, int] = (0, 0)
     final: Final | None = None
     parts: tuple[SignerPart, ...] = ()
 
 
-class Jobs(Shelf[Job, JobTrace]):
+class Jobs(RequestStore[Job, JobTrace]):
     """The requests of one coordinator."""
 
-    def __init__(self, wallets: Mapping[bytes, Wallet], chain: Chain) -> None:
+    def __init__(self, wallets: Mapping[bytes, Wallet], chain: RecordLog) -> None:
         super().__init__(_trace, chain)
         self._wallets = wallets
         self.unread: dict[bytes, JobTrace] = {}
@@ -112,11 +112,11 @@ class Jobs(Shelf[Job, JobTrace]):
     def needs(self, entry: Body) -> bool:
         """Whether a start must read a record, once those that were chosen are put away."""
         match entry:
-            case RequestKept(request=word) | PersonSaidKept(word=word):
+            case RequestRecord(request=word) | PersonSaidRecord(word=word):
                 request_id = header_of(word.letter).request_id
-            case CosigningKept() | FinalKept() | ClosedKept():
+            case CosigningRecord() | FinalRecord() | ClosedRecord():
                 request_id = entry.request_id
-            case ComplaintKept() | SnapshotKept():
+            case ComplaintRecord() | SnapshotRecord():
                 return False
             case _:
                 return True
@@ -130,7 +130,7 @@ class Jobs(Shelf[Job, JobTrace]):
         return senseless_at_ms is None or senseless_at_ms <= wall_ms - FAILED_WINDOW_MS
 
     def read(self, trace: JobTrace) -> Job:
-        """Read one of them, which is in work from here on; BadRequest or BadLetter when it makes no sense."""
+        """Read one of them, which is in work from here on; BadRequest or BadMessage when it makes no sense."""
         assert trace.request is not None  # it is unread
         next_receive, next_change = trace.next_indexes
         wallet = self._wallets[trace.wallet_id]
@@ -148,28 +148,28 @@ class Jobs(Shelf[Job, JobTrace]):
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
         match entry:
-            case RequestKept(request=request):
+            case RequestRecord(request=request):
                 self._keep(request, wallet_id, entry.at_ms)
-            case CosigningKept(request_id=request_id, parts=parts):
+            case CosigningRecord(request_id=request_id, parts=parts):
                 item = self._item(request_id)
                 item.state, item.parts = State.COSIGNING, parts
-            case FinalKept(request_id=request_id):
+            case FinalRecord(request_id=request_id):
                 if self.knows_whole(request_id):  # else it was put away, and stands for the addresses it used
                     item = self._item(request_id)
                     item.state, item.codes, item.parts = State.FINAL, (), ()
                     item.final = Final(entry.signatures, entry.signers, entry.transaction)
                     self.forgive(self._close(request_id).client, request_id)
-            case ClosedKept(request_id=request_id, code=code) if code == SENSELESS:
+            case ClosedRecord(request_id=request_id, code=code) if code == SENSELESS:
                 client = self.unread.pop(request_id).client
                 self._senseless_at_ms[client], self._senseless[client] = entry.at_ms, request_id
-            case ClosedKept(request_id=request_id, code=code):
+            case ClosedRecord(request_id=request_id, code=code):
                 self._fail(request_id, code, entry.at_ms)
-            case SnapshotKept():
+            case SnapshotRecord():
                 self.put_away(entry)
             case _:
                 pass
 
-    def _keep(self, request: SignedLetter, wallet_id: bytes, at_ms: int) -> None:
+    def _keep(self, request: SignedMessage, wallet_id: bytes, at_ms: int) -> None:
         if wallet_id not in self._wallets:
             raise LookupError("no such wallet exists")
         header = header_of(request.letter)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.coordinator.keygen_replies import REPEAT_MS, KeygenVoice, final_of
-from cluster.coordinator.plans import Making, Makings, Stage
+from cluster.coordinator.keygen_replies import REPEAT_MS, KeygenReplies, final_of
+from cluster.coordinator.plans import Keygen, Keygens, Stage
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     NO_ID,
     KeygenConsent,
@@ -19,13 +19,13 @@ from cluster.messages.kinds import (
 )
 from cluster.messages.states import Stage as NodeStage
 from cluster.records.journal import (
-    CharterKept,
-    ComplaintKept,
+    CharterRecord,
+    ComplaintRecord,
     KeygenFailed,
     KeygenSecond,
     KeygenStarted,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.requests.approvals import member_consent_fault
 from cluster.roster.roster import Roster, RosterError, digest
@@ -37,79 +37,82 @@ SESSION_LIFE_MS = 60_000
 """How long the members of a running session have before it is started again or given up."""
 
 
-class KeygenDesk:
+class KeygenHandler:
     """The keygen half of a coordinator; it owns the wallets that exist."""
 
     def __init__(self, roster: Roster, presence: Presence) -> None:
-        self._voice = KeygenVoice(roster, presence)
-        self.kept = Makings(roster)
+        self._voice = KeygenReplies(roster, presence)
+        self.kept = Keygens(roster)
         self.makings = self.kept.all
         self.wallets = self.kept.wallets
 
     # What clients ask.
 
-    def request(self, letter: Letter, turn: Turn) -> None:
+    def request(self, message: Message, turn: Turn) -> None:
         """A client proposes a wallet: store it, acknowledge it, propose it to every member."""
-        assert isinstance(letter.body, KeygenRequest)
-        exact = letter.body.charter
+        assert isinstance(message.body, KeygenRequest)
+        exact = message.body.charter
         making = self.makings.get(digest(exact))
         if making is None:
             try:
-                self.kept.check(exact, letter)
+                self.kept.check(exact, message)
             except (RosterError, ValueError) as error:
-                self._voice.reject(letter, turn)
-                raise BadLetter("keygen-charter", str(error)) from None
-            turn.note(CharterKept(turn.now.wall_ms, letter.signed, exact), letter.header.wallet_id)
+                self._voice.reject(message, turn)
+                raise BadMessage("keygen-charter", str(error)) from None
+            turn.store(CharterRecord(turn.now.wall_ms, message.signed, exact), message.header.wallet_id)
             making = self.makings[digest(exact)]
-        self._voice.tell_client(making, letter.header.sender, turn)
+        self._voice.send_to_client(making, message.header.sender, turn)
         self._voice.repeat(making, turn)
 
-    def query(self, letter: Letter, turn: Turn) -> bool:
+    def query(self, message: Message, turn: Turn) -> bool:
         """A client asks how its keygen stands; False when there is none of that id."""
-        making = self.makings.get(letter.header.request_id)
+        making = self.makings.get(message.header.request_id)
         if making is None:
             return False
-        self._voice.tell_client(making, letter.header.sender, turn)
+        self._voice.send_to_client(making, message.header.sender, turn)
         return True
 
     # What nodes answer.
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one keygen letter from a node; raises BadLetter when it makes no sense."""
-        making = self.makings.get(letter.header.request_id)
+    def receive(self, msg: Message, turn: Turn) -> None:
+        """Handle one keygen letter from a node; raises BadMessage when it makes no sense."""
+        making = self.makings.get(msg.header.request_id)
         if making is None:
-            raise BadLetter("keygen-unknown", "no such wallet was proposed here")
-        index = making.charter.participant(letter.header.sender)
+            raise BadMessage("keygen-unknown", "no such wallet was proposed here")
+        index = making.charter.participant(msg.header.sender)
         if index is None:
-            raise BadLetter("keygen-stranger", "it is not from a member")
+            raise BadMessage("keygen-stranger", "it is not from a member")
         before = _signs_of_life(making)
-        match letter.body:
+        match msg.body:
             case KeygenConsent():
-                self._consent(making, letter, turn)
-            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_MESSAGE1:
-                self._first(making, index, letter.header.session_id, message, turn)
-            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_MESSAGE2:
-                self._second(making, index, letter.header.session_id, message, turn)
+                self._consent(making, msg, turn)
+            case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_MESSAGE1:
+                self._first(making, index, msg.header.session_id, message, turn)
+            case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_MESSAGE2:
+                self._second(making, index, msg.header.session_id, message, turn)
             case KeygenFault():
-                self._fault(making, letter, letter.body, turn)
+                self._fault(making, msg, msg.body, turn)
             case RecoveryAck(ack=ack):
                 self._ack(making, index, ack, turn)
             case _:
-                raise BadLetter("letter-kind", f"the coordinator has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"the coordinator has no use for a {msg.header.kind.name}")
         if before != _signs_of_life(making):
-            self._voice.tell_client(making, making.client, turn)
+            self._voice.send_to_client(making, making.client, turn)
 
-    def _consent(self, making: Making, letter: Letter, turn: Turn) -> None:
-        sender = letter.header.sender
-        assert isinstance(letter.body, KeygenConsent)
-        if letter.body.charter_digest != making.digest or letter.header.wallet_id != making.charter.wallet_id:
-            raise BadLetter("keygen-consent", "it consents to another charter")
+    def _consent(self, making: Keygen, message: Message, turn: Turn) -> None:
+        sender = message.header.sender
+        assert isinstance(message.body, KeygenConsent)
+        if (
+            message.body.charter_digest != making.digest
+            or message.header.wallet_id != making.charter.wallet_id
+        ):
+            raise BadMessage("keygen-consent", "it consents to another charter")
         old = making.consents.get(sender)
-        making.consents[sender] = letter.signed
+        making.consents[sender] = message.signed
         making.declined.pop(sender, None)
         if making.stage == Stage.RUNNING and old is not None:
             known = open_inner(old, Kind.KEYGEN_CONSENT).header.boot_id
-            if known != letter.header.boot_id:
+            if known != message.header.boot_id:
                 making.stage = (
                     Stage.PROPOSED
                 )  # it restarted before message 2: nobody is bound yet, start again
@@ -118,7 +121,7 @@ class KeygenDesk:
         if making.stage == Stage.PROPOSED and len(making.consents) == making.charter.n:
             self._start(making, turn)
 
-    def _start(self, making: Making, turn: Turn) -> None:
+    def _start(self, making: Keygen, turn: Turn) -> None:
         consents = tuple(making.consents[member.identity] for member in making.charter.members)
         for index, signed in enumerate(consents):
             if member_consent_fault(signed, index, making.charter, making.digest, turn.now.wall_ms):
@@ -135,7 +138,7 @@ class KeygenDesk:
         for index, message in making.ahead.items():
             self._first(making, index, making.session_id, message, turn)
 
-    def _first(self, making: Making, index: int, session_id: bytes, message: bytes, turn: Turn) -> None:
+    def _first(self, making: Keygen, index: int, session_id: bytes, message: bytes, turn: Turn) -> None:
         if session_id == NO_ID:
             making.ahead[index], session_id = message, making.session_id
         if making.stage != Stage.RUNNING or session_id != making.session_id:
@@ -150,13 +153,13 @@ class KeygenDesk:
             self._blame(making, trouble, turn)
             self._fail(making, trouble.code, trouble.culprits, turn)
             return
-        turn.note(
+        turn.store(
             KeygenStarted(turn.now.wall_ms, making.digest, making.session_id, making.started, messages),
             making.charter.wallet_id,
         )
         self._voice.repeat(making, turn)
 
-    def _second(self, making: Making, index: int, session_id: bytes, message: bytes, turn: Turn) -> None:
+    def _second(self, making: Keygen, index: int, session_id: bytes, message: bytes, turn: Turn) -> None:
         if making.stage != Stage.SECOND or session_id != making.session_id or index in making.seconds:
             if making.stage == Stage.MADE:
                 self._voice.repeat(making, turn)
@@ -172,25 +175,25 @@ class KeygenDesk:
                 making.code = trouble.code
                 self._blame(making, trouble, turn)
                 return
-        turn.note(
+        turn.store(
             KeygenSecond(turn.now.wall_ms, making.digest, session_id, index, message),
             making.charter.wallet_id,
         )
         if recovery_data:
             self._made(making, recovery_data, turn)
 
-    def _made(self, making: Making, recovery_data: bytes, turn: Turn) -> None:
+    def _made(self, making: Keygen, recovery_data: bytes, turn: Turn) -> None:
         """The key exists; a wallet that cannot be read is the end of this making, not of the coordinator."""
         try:
             read_wallet(making.charter, recovery_data, known_keys(self.wallets))
         except KeygenTrouble as trouble:
             self._fail(making, trouble.code, (), turn)
             return
-        turn.note(WalletKept(turn.now.wall_ms, making.exact, recovery_data), making.charter.wallet_id)
+        turn.store(WalletRecord(turn.now.wall_ms, making.exact, recovery_data), making.charter.wallet_id)
         self._voice.repeat(making, turn)
 
-    def _fault(self, making: Making, letter: Letter, fault: KeygenFault, turn: Turn) -> None:
-        node = letter.header.sender
+    def _fault(self, making: Keygen, msg: Message, fault: KeygenFault, turn: Turn) -> None:
+        node = msg.header.sender
         if making.stage == Stage.PROPOSED or fault.code == "keygen-declined":
             making.declined[node] = fault.code
             if making.stage == Stage.PROPOSED:
@@ -201,7 +204,7 @@ class KeygenDesk:
             making.unfinished[index] = fault.code
         if (
             making.stage != Stage.SECOND
-            or letter.header.session_id != making.session_id
+            or msg.header.session_id != making.session_id
             or index in making.seconds
         ):
             return  # a node that has sent message 2 can no longer take it back
@@ -209,41 +212,43 @@ class KeygenDesk:
             assert index is not None  # receive() checked it
             making.investigating.add(index)
             message = making.gathering.investigation(index)
-            self._voice.say(Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(message), making, turn)
+            self._voice.send(Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(message), making, turn)
             return
         self._fail(making, fault.code, fault.culprits, turn)
 
-    def _fail(self, making: Making, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
-        turn.note(
+    def _fail(self, making: Keygen, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
+        turn.store(
             KeygenFailed(turn.now.wall_ms, making.digest, making.session_id, code), making.charter.wallet_id
         )
         for member in making.charter.members:
-            self._voice.say(Kind.KEYGEN_FAULT, member.identity, KeygenFault(code, culprits), making, turn)
-        self._voice.tell_client(making, making.client, turn)
+            self._voice.send(Kind.KEYGEN_FAULT, member.identity, KeygenFault(code, culprits), making, turn)
+        self._voice.send_to_client(making, making.client, turn)
 
-    def _blame(self, making: Making, trouble: KeygenTrouble, turn: Turn) -> None:
+    def _blame(self, making: Keygen, trouble: KeygenTrouble, turn: Turn) -> None:
         """Write down, once, who sent what cannot be right."""
         for culprit in trouble.culprits:
             if culprit not in making.culprits:
                 making.culprits.add(culprit)
                 about = making.charter.members[culprit].identity
-                turn.note(ComplaintKept(turn.now.wall_ms, about, trouble.code, ()), making.charter.wallet_id)
+                turn.store(
+                    ComplaintRecord(turn.now.wall_ms, about, trouble.code, ()), making.charter.wallet_id
+                )
 
-    def _ack(self, making: Making, index: int, ack: bytes, turn: Turn) -> None:
+    def _ack(self, making: Keygen, index: int, ack: bytes, turn: Turn) -> None:
         if making.stage == Stage.COMPLETE:
-            self._voice.say(
+            self._voice.send(
                 Kind.KEYGEN_FINAL, making.charter.members[index].identity, final_of(making), making, turn
             )
         if making.stage != Stage.MADE:
             return
         wallet = self.wallets[making.charter.wallet_id]
         if not wallet.acknowledged_by(index, ack):
-            raise BadLetter("keygen-ack", "the acknowledgement is not for this recovery data")
+            raise BadMessage("keygen-ack", "the acknowledgement is not for this recovery data")
         making.acks[index] = ack
         making.unfinished.pop(index, None)
         if len(making.acks) == making.charter.n:
             acks = tuple(making.acks[i] for i in range(making.charter.n))
-            turn.note(WalletComplete(turn.now.wall_ms, acks), making.charter.wallet_id)
+            turn.store(WalletComplete(turn.now.wall_ms, acks), making.charter.wallet_id)
             self._voice.repeat(making, turn)
 
     # Going on.
@@ -280,7 +285,7 @@ class KeygenDesk:
             if index is not None and wallet_id in {NO_ID, making.charter.wallet_id}:
                 self._voice.brief(making, index, node, turn)
 
-    def hear_stages(self, node: bytes, wallets: tuple[WalletState, ...], turn: Turn) -> None:
+    def receive_stages(self, node: bytes, wallets: tuple[WalletState, ...], turn: Turn) -> None:
         """A node says how far its wallets are: tell it how those ended that it still waits for."""
         for state in wallets:
             for making in self.makings.values():
@@ -289,7 +294,7 @@ class KeygenDesk:
                     self._voice.repeat(making, turn, only=node)
 
 
-def _signs_of_life(making: Making) -> tuple[str, int, int, int, int]:
+def _signs_of_life(making: Keygen) -> tuple[str, int, int, int, int]:
     """What the client is told of when it changes."""
     counts = (len(making.consents), len(making.acks), len(making.declined), len(making.unfinished))
     return making.stage, *counts

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
 
 
@@ -16,9 +16,9 @@ from cluster.messages.kinds import Kind
 class Mail:
     """One signed word; `count` says how many its sender has said about the thing."""
 
-    letter: Letter
+    letter: Message
     count: int
-    receipts: dict[bytes, Letter] = field(default_factory=dict)
+    receipts: dict[bytes, Message] = field(default_factory=dict)
     told_at_ms: dict[bytes, int] = field(default_factory=dict)
 
 
@@ -36,11 +36,11 @@ class Mailbox:
         """What was said about one thing, by sender."""
         return self.of(kind).get(thing, {})
 
-    def put(self, letter: Letter, thing: bytes) -> Mail:
+    def put(self, message: Message, thing: bytes) -> Mail:
         """Keep a word in place of its sender's older one. No node has it yet."""
-        said = self._mail.setdefault(letter.header.kind, {}).setdefault(thing, {})
-        old = said.get(letter.header.sender)
-        mail = said[letter.header.sender] = Mail(letter, 1 if old is None else old.count + 1)
+        said = self._mail.setdefault(message.header.kind, {}).setdefault(thing, {})
+        old = said.get(message.header.sender)
+        mail = said[message.header.sender] = Mail(message, 1 if old is None else old.count + 1)
         return mail
 
     def drop(self, kind: Kind, thing: bytes, *senders: bytes) -> None:

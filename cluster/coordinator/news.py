@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.coordinator.job import Job
-from cluster.coordinator.signing_replies import Telling
+from cluster.coordinator.signing_replies import SigningReplies
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.kinds import Final, Kind, Propose
@@ -26,7 +26,7 @@ LATE = 64
 class News:
     """The payments of which some node has not heard yet; in memory only."""
 
-    def __init__(self, voice: Telling) -> None:
+    def __init__(self, voice: SigningReplies) -> None:
         self._voice = voice
         self._run = 0
         self._run_until_ms = 0
@@ -40,7 +40,7 @@ class News:
         now_ms = turn.now.monotonic_ms
         for member in job.subject.wallet.charter.members:
             if member.identity not in job.spared:
-                turn.tell_of(job, Kind.FINAL, member.identity, final)
+                turn.send_about(job, Kind.FINAL, member.identity, final)
         if not job.spared:
             return
         self._run = self._run + 1 if now_ms < self._run_until_ms else 1
@@ -50,14 +50,14 @@ class News:
         self._gathered.append(job)
         # A node that knows of a swap refuses to pay its invoice again: that news never waits.
         if self._run <= RUN or len(self._gathered) >= MOST_GATHERED or job.subject.spend.swaps:
-            self.tell_all(turn)
+            self.send_to_all(turn)
 
     def before_asking(self, nodes: Container[bytes], turn: Turn) -> None:
         """These are about to judge a request: they hear of what came before it first."""
         if any(node in nodes for job in self._gathered for node in job.spared):
-            self.tell_all(turn)
+            self.send_to_all(turn)
 
-    def tell_all(self, turn: Turn) -> None:
+    def send_to_all(self, turn: Turn) -> None:
         """Let nothing wait any longer."""
         for job in self._gathered:
             self._told[job.request_id] = job
@@ -76,7 +76,7 @@ class News:
     def tick(self, turn: Turn) -> list[int]:
         """Tell those whose time has come; when the next ones are due."""
         if self._gathered and self._gathered_until_ms <= turn.now.monotonic_ms:
-            self.tell_all(turn)
+            self.send_to_all(turn)
         for (request_id, node), due_ms in tuple(self._late_ms.items()):
             if due_ms <= turn.now.monotonic_ms:
                 del self._late_ms[request_id, node]
@@ -86,5 +86,5 @@ class News:
 
     def _tell(self, job: Job, node: bytes, turn: Turn) -> None:
         assert job.final is not None  # it has ended
-        turn.tell_of(job, Kind.FINAL, node, job.final)
-        self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
+        turn.send_about(job, Kind.FINAL, node, job.final)
+        self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.coordinator.plans import Makings
+from cluster.coordinator.plans import Keygens
 from cluster.coordinator.presence import Presence
-from cluster.coordinator.signing_replies import REPEAT_MS, Telling
+from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     NO_ID,
     Kind,
@@ -26,11 +26,11 @@ from cluster.messages.kinds import (
     PersonRelay,
     PersonSays,
     Propose,
-    SignedLetter,
+    SignedMessage,
     Status,
     StatusQuery,
 )
-from cluster.records.journal import PersonSaidKept
+from cluster.records.journal import PersonSaidRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
@@ -53,17 +53,17 @@ def _said(word: Mail) -> PersonSays:
     return word.letter.body
 
 
-class PeopleDesk:
+class PeopleHandler:
     """What people ask and say, at one coordinator."""
 
     def __init__(
-        self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Makings, mailbox: Mailbox
+        self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Keygens, mailbox: Mailbox
     ) -> None:
         self._roster = roster
         self._presence = presence
         self._jobs = jobs
         self._wallets = wallets
-        self._voice = Telling(presence)
+        self._voice = SigningReplies(presence)
         self._mailbox = mailbox
         self._ended_at_ms: dict[bytes, int] = {}
         self._looked_at_ms: int | None = None
@@ -74,24 +74,24 @@ class PeopleDesk:
 
     # What people ask.
 
-    def query(self, letter: Letter, turn: Turn) -> None:
+    def query(self, message: Message, turn: Turn) -> None:
         """A person asks for what is open, for a wallet, for a request, or how a request stands."""
-        assert isinstance(letter.body, StatusQuery)
-        header = letter.header
+        assert isinstance(message.body, StatusQuery)
+        header = message.header
         job, trace = self._jobs.whole.get(header.request_id), self._jobs.trace(header.request_id)
         if trace is not None:
             self._tell_ended(trace, header.sender, turn)
         elif header.request_id != NO_ID and job is None:
-            self._voice.reject(letter.header, "request-unknown", turn)
+            self._voice.reject(message.header, "request-unknown", turn)
         elif job is not None:
-            if letter.body.want == "request":
-                self._say(Kind.PROPOSE, Propose(job.request), job, header.sender, turn)
+            if message.body.want == "request":
+                self._send(Kind.PROPOSE, Propose(job.request), job, header.sender, turn)
             self._tell(job, header.sender, turn)
         elif header.wallet_id != NO_ID:
             if header.wallet_id in self._wallets.listed(whole=True):
-                turn.reply(letter, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
+                turn.reply(message, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
         else:
-            turn.tell(Kind.OPEN_LIST, header.sender, self._list())
+            turn.send(Kind.OPEN_LIST, header.sender, self._list())
 
     def _list(self) -> OpenList:
         jobs = sorted(self._jobs.whole.values(), key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
@@ -105,58 +105,58 @@ class PeopleDesk:
 
     # What people say.
 
-    def says(self, letter: Letter, turn: Turn) -> None:
+    def says(self, message: Message, turn: Turn) -> None:
         """A person's yes or no: keep it, pass it on, and tell them how the request stands."""
-        body, person = letter.body, letter.header.sender
+        body, person = message.body, message.header.sender
         assert isinstance(body, PersonSays)
-        job = self._jobs.whole.get(letter.header.request_id)
-        trace = self._jobs.trace(letter.header.request_id)
+        job = self._jobs.whole.get(message.header.request_id)
+        trace = self._jobs.trace(message.header.request_id)
         if trace is not None:
             self._tell_ended(trace, person, turn)
             return
         if job is None:
-            self._voice.reject(letter.header, "request-unknown", turn)
+            self._voice.reject(message.header, "request-unknown", turn)
             return
-        fault = self._fault(letter, body, job, turn)
+        fault = self._fault(message, body, job, turn)
         if fault:
-            self._voice.reject(letter.header, fault, turn)
+            self._voice.reject(message.header, fault, turn)
             return
-        self._hear(letter, body, job, turn)
+        self._receive(message, body, job, turn)
         self._tell(job, person, turn)
 
-    def held(self, word: SignedLetter, turn: Turn) -> None:
+    def held(self, word: SignedMessage, turn: Turn) -> None:
         """A node has a person's word that may not be here: taken as if the person had brought it."""
-        letter = open_inner(word, Kind.PERSON_SAYS)
-        body = letter.body
+        message = open_inner(word, Kind.PERSON_SAYS)
+        body = message.body
         assert isinstance(body, PersonSays)
-        job = self._jobs.whole.get(letter.header.request_id)
-        if job is not None and not self._fault(letter, body, job, turn):
-            self._hear(letter, body, job, turn)
+        job = self._jobs.whole.get(message.header.request_id)
+        if job is not None and not self._fault(message, body, job, turn):
+            self._receive(message, body, job, turn)
 
-    def _hear(self, letter: Letter, body: PersonSays, job: Job, turn: Turn) -> None:
+    def _receive(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> None:
         """Keep a word that is newer than what is here, and pass it on."""
-        old = self._words.get(job.subject.request_id, {}).get(letter.header.sender)
+        old = self._words.get(job.subject.request_id, {}).get(message.header.sender)
         if old is None or (body.said_at_ms, not body.yes) > (_said(old).said_at_ms, not _said(old).yes):
-            turn.note(PersonSaidKept(turn.now.wall_ms, letter.signed, 0), job.subject.wallet.wallet_id)
+            turn.store(PersonSaidRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
             self._carry(job, turn)
 
-    def _fault(self, letter: Letter, body: PersonSays, job: Job, turn: Turn) -> str:
+    def _fault(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> str:
         """Why no node would take this word, as a code; "" when each should."""
         subject = job.subject
         if job.state not in {State.OPEN, State.REFUSED}:
             return f"request-{job.state}"
         try:
-            read_person(letter.signed, self._roster, turn.now.wall_ms)
+            read_person(message.signed, self._roster, turn.now.wall_ms)
             check_person_about(
-                letter,
+                message,
                 request_id=subject.request_id,
                 wallet_id=subject.wallet.wallet_id,
                 spend_id=subject.spend_id,
             )
-        except BadLetter as bad:
+        except BadMessage as bad:
             return bad.code
-        old = self._words.get(subject.request_id, {}).get(letter.header.sender)
-        is_repeat = old is not None and old.letter.signed == letter.signed
+        old = self._words.get(subject.request_id, {}).get(message.header.sender)
+        is_repeat = old is not None and old.letter.signed == message.signed
         if old is not None and old.count >= MAX_WORDS and (body.yes or not _said(old).yes) and not is_repeat:
             return "person-too-often"
         return ""
@@ -172,13 +172,13 @@ class PeopleDesk:
 
     # What nodes answer.
 
-    def receipt(self, letter: Letter, turn: Turn) -> None:
+    def receipt(self, message: Message, turn: Turn) -> None:
         """A node has it; when what it has is newer, or the same, nothing is to be said again."""
-        body, node = letter.body, letter.header.sender
+        body, node = message.body, message.header.sender
         assert isinstance(body, PersonReceipt)
-        word = self._words.get(letter.header.request_id, {}).get(body.person)
+        word = self._words.get(message.header.request_id, {}).get(body.person)
         if word is not None and body.said_at_ms >= _said(word).said_at_ms:
-            word.receipts[node] = letter
+            word.receipts[node] = message
 
     # Going on.
 
@@ -208,9 +208,9 @@ class PeopleDesk:
 
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
         """Say a request to an offline node, and all that people said of it."""
-        self._say(Kind.PROPOSE, Propose(job.request), job, node, turn)
+        self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
         for word in self._words.get(job.request_id, {}).values():
-            self._say(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
+            self._send(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
 
     def _carry(self, job: Job, turn: Turn) -> None:
         if job.state not in {State.OPEN, State.REFUSED}:
@@ -219,8 +219,8 @@ class PeopleDesk:
             for node in self._lacking(job, word, turn):
                 word.told_at_ms[node] = turn.now.monotonic_ms
                 if node not in job.verdicts:
-                    self._say(Kind.PROPOSE, Propose(job.request), job, node, turn)
-                self._say(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
+                    self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
+                self._send(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
 
     def _lacking(self, job: Job, word: Mail, turn: Turn) -> list[bytes]:
         """Who can take the word now and has given no receipt: each node that has read the request.
@@ -250,7 +250,7 @@ class PeopleDesk:
             )
             for member in job.subject.wallet.charter.members
         )
-        self._say(Kind.STATUS, Status(job.state_now(turn.now), job.codes, nodes), job, person, turn)
+        self._send(Kind.STATUS, Status(job.state_now(turn.now), job.codes, nodes), job, person, turn)
 
     def _tell_ended(self, trace: JobTrace, person: bytes, turn: Turn) -> None:
         """How a request ended."""
@@ -264,21 +264,21 @@ class PeopleDesk:
             for member in self._wallets.wallets[trace.wallet_id].charter.members
         )
         status = Status(trace.state, trace.codes, nodes)
-        turn.tell_of(trace, Kind.STATUS, person, status)
+        turn.send_about(trace, Kind.STATUS, person, status)
 
-    def _receipt_of(self, request_id: bytes, person: bytes, node: bytes) -> SignedLetter | None:
+    def _receipt_of(self, request_id: bytes, person: bytes, node: bytes) -> SignedMessage | None:
         word = self._words.get(request_id, {}).get(person)
         return word.receipts[node].signed if word is not None and node in word.receipts else None
 
-    def _say(
+    def _send(
         self, kind: Kind, body: Propose | PersonRelay | Status, job: Job, addressee: bytes, turn: Turn
     ) -> None:
-        turn.tell_of(job, kind, addressee, body)
+        turn.send_about(job, kind, addressee, body)
 
     # How it changes.
 
     def apply(self, entry: Body) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
-        if isinstance(entry, PersonSaidKept):
-            letter = open_inner(entry.word, Kind.PERSON_SAYS)
-            self._mailbox.put(letter, letter.header.request_id)
+        if isinstance(entry, PersonSaidRecord):
+            message = open_inner(entry.word, Kind.PERSON_SAYS)
+            self._mailbox.put(message, message.header.request_id)

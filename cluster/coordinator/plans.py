@@ -11,20 +11,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.messages.codec import Letter, decode, header_of
-from cluster.messages.kinds import NO_ID, Kind, SignedLetter, WalletShown
+from cluster.messages.codec import Message, decode, header_of
+from cluster.messages.kinds import NO_ID, Kind, SignedMessage, WalletShown
 from cluster.messages.people import MAX_LISTED_WALLETS
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
-    CharterKept,
+    CharterRecord,
     CopyConfirmed,
-    FinalKept,
+    FinalRecord,
     KeygenFailed,
     KeygenSecond,
     KeygenStarted,
-    UsedKept,
+    UsedRecord,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
@@ -33,7 +33,7 @@ from cluster.wallets.scheme import Gathering
 from cluster.wallets.scheme_table import check_new, gather
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
 
-NOBODYS_LETTER = SignedLetter(b"", bytes(64))
+NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
 """Stands where it is not known who proposed a wallet."""
 
 MAX_PROPOSED = 16
@@ -55,20 +55,20 @@ class Stage(StrEnum):
 
 
 @dataclass(slots=True)
-class Making:
+class Keygen:
     """One proposed wallet as the coordinator sees it; `unfinished` says why a member has no key after all."""
 
     charter: Charter
     exact: bytes
-    request: SignedLetter
+    request: SignedMessage
     client: bytes
     expires_at_ms: int
     stage: Stage = Stage.PROPOSED
     code: str = ""
     session_id: bytes = NO_ID
     ends_at_ms: int = 0
-    consents: dict[bytes, SignedLetter] = field(default_factory=dict)
-    started: tuple[SignedLetter, ...] = ()
+    consents: dict[bytes, SignedMessage] = field(default_factory=dict)
+    started: tuple[SignedMessage, ...] = ()
     firsts: dict[int, bytes] = field(default_factory=dict)
     ahead: dict[int, bytes] = field(default_factory=dict)
     """The first messages that offline members gave with their consents."""
@@ -100,12 +100,12 @@ class Making:
         return digest(self.exact)
 
 
-class Makings:
+class Keygens:
     """Everything that was proposed to one coordinator, and the wallets that came of it."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
-        self.all: dict[bytes, Making] = {}
+        self.all: dict[bytes, Keygen] = {}
         self._wallets: dict[bytes, Wallet] = {}
         self.wallets: Mapping[bytes, Wallet] = self._wallets
 
@@ -116,9 +116,9 @@ class Makings:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
         match entry:
-            case CharterKept(charter=exact, request=request):
+            case CharterRecord(charter=exact, request=request):
                 header = header_of(request.letter)
-                self.all[digest(exact)] = Making(
+                self.all[digest(exact)] = Keygen(
                     decode(exact, Charter), exact, request, header.sender, header.expires_at_ms
                 )
             case KeygenStarted():
@@ -134,7 +134,7 @@ class Makings:
                 self.all[subject].seconds[participant] = message
             case KeygenFailed(charter_digest=subject, code=code):
                 self.all[subject].stage, self.all[subject].code = Stage.FAILED, code
-            case WalletKept(charter=exact, recovery_data=recovery_data):
+            case WalletRecord(charter=exact, recovery_data=recovery_data):
                 self._make(self.all[digest(exact)], recovery_data)
             case WalletHeld():
                 self._take(entry)
@@ -144,13 +144,13 @@ class Makings:
                 self._wallets[wallet_id] = self.wallets[wallet_id].with_acks()
             case CopyConfirmed(ack=ack) if wallet_id in self.wallets:
                 self._acknowledged(wallet_id, ack)
-            case FinalKept() | UsedKept():
+            case FinalRecord() | UsedRecord():
                 used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
                 self._wallets[wallet_id] = used
             case _:
                 pass
 
-    def _make(self, making: Making, recovery_data: bytes) -> None:
+    def _make(self, making: Keygen, recovery_data: bytes) -> None:
         making.stage, making.code, making.recovery_data = Stage.MADE, "", recovery_data
         if making.gathering is not None and len(making.seconds) == making.charter.n:
             making.certificate = making.gathering.finish(
@@ -171,13 +171,13 @@ class Makings:
         """A wallet that nodes gave back; its proposer may not be known any more."""
         subject = digest(entry.charter)
         charter = decode(entry.charter, Charter)
-        making = self.all.get(subject) or Making(charter, entry.charter, NOBODYS_LETTER, NO_ID, 0)
+        making = self.all.get(subject) or Keygen(charter, entry.charter, NOBODYS_MESSAGE, NO_ID, 0)
         for request in entry.request:
             making.request, making.client = request, header_of(request.letter).sender
         self.all[subject] = making
         self._make(making, entry.recovery_data)
 
-    def of_wallet(self, wallet_id: bytes) -> Making:
+    def of_wallet(self, wallet_id: bytes) -> Keygen:
         """The making of a wallet that exists."""
         charter = self.wallets[wallet_id].charter
         return next(
@@ -197,13 +197,13 @@ class Makings:
         acks = tuple(making.acks[participant] for participant in sorted(wallet.acked))
         return WalletShown(making.exact, making.recovery_data, acks, *wallet.next_indexes)
 
-    def check(self, exact: bytes, letter: Letter) -> None:
+    def check(self, exact: bytes, message: Message) -> None:
         """Check that a proposed charter makes sense; RosterError or ValueError says why it does not."""
         charter = decode(exact, Charter)
         check_charter(charter, self._roster)
         check_new(charter)
         check_named_wallets(charter, known_keys(finished(self.wallets)))
-        if letter.header.request_id != digest(exact) or letter.header.wallet_id != charter.wallet_id:
+        if message.header.request_id != digest(exact) or message.header.wallet_id != charter.wallet_id:
             raise RosterError("the letter's ids are not the charter's")
         if any(making.charter.wallet_id == charter.wallet_id for making in self.all.values()):
             raise RosterError("its wallet id is in use")

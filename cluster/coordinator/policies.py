@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, stored_letter
+from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import (
     ChangeList,
     Kind,
@@ -27,10 +27,10 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.messages.offline import TRIP_MS
+from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.messages.states import Told
-from cluster.records.changes import ChangeEnded, ChangeHeard, ConsentKept
+from cluster.records.changes import ChangeEnded, ChangeHeard, ConsentRecord
 from cluster.records.log import Body
 from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
@@ -55,13 +55,13 @@ class _Announced:
     """The newest announcement of a change, and how it ended."""
 
     terms: Terms
-    letter: Letter
+    letter: Message
     until_ms: int
-    ended: Letter | None = None
+    ended: Message | None = None
     is_written: bool = False
 
 
-class PolicyCarrier:
+class PolicyForwarder:
     """Carries announcements to every other node and to people who ask, and consents to the node that they are for."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
@@ -71,20 +71,20 @@ class PolicyCarrier:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._announced: dict[bytes, list[_Announced]] = {}
         self._mailbox = mailbox
-        self._vetoes: dict[tuple[bytes, bytes, bytes], Letter] = {}
+        self._vetoes: dict[tuple[bytes, bytes, bytes], Message] = {}
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
 
     def apply(self, entry: Body) -> None:
         """Change by one record: as it is written, and again when a restart reads it."""
-        if isinstance(entry, ConsentKept):
-            letter = stored_letter(entry.letter)
-            assert isinstance(letter.body, PolicyConsent)
-            self._vetoes[letter.body.node, entry.change_id, entry.who] = letter
+        if isinstance(entry, ConsentRecord):
+            message = stored_message(entry.letter)
+            assert isinstance(message.body, PolicyConsent)
+            self._vetoes[message.body.node, entry.change_id, entry.who] = message
         elif isinstance(entry, ChangeHeard):
-            letter = stored_letter(entry.letter)
-            before = self._written_at_ms.get(letter.header.sender, ())
-            self._written_at_ms[letter.header.sender] = (*before, entry.at_ms)[-MAX_A_DAY:]
-            self._take(letter, entry.at_ms, is_written=True)
+            message = stored_message(entry.letter)
+            before = self._written_at_ms.get(message.header.sender, ())
+            self._written_at_ms[message.header.sender] = (*before, entry.at_ms)[-MAX_A_DAY:]
+            self._take(message, entry.at_ms, is_written=True)
         elif isinstance(entry, ChangeEnded):
             found = self._find(entry.change_id)
             if found is not None and found.ended is None:  # a restart lacks the letter that proves its end
@@ -94,40 +94,40 @@ class PolicyCarrier:
     @staticmethod
     def needs(entry: Body, wall_ms: int) -> bool:
         """False for an announcement that a start would forget at once."""
-        return not isinstance(entry, ChangeHeard) or entry.at_ms + TRIP_MS >= wall_ms
+        return not isinstance(entry, ChangeHeard) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
-        header, body = letter.header, letter.body
+        header, body = message.header, message.body
         others = [node for node in self._nodes if node != header.sender]
         match body:
             case PolicyChange():
                 addressees = [*others]
-                self._announce(letter, turn)
+                self._announce(message, turn)
             case PolicyEnded():
-                addressees = [*others, *self._ended(letter, turn)]
+                addressees = [*others, *self._ended(message, turn)]
             case PolicyReceipt():
-                addressees = self._received(letter)
+                addressees = self._received(message)
             case PolicyConsent() if body.node in self._nodes:
                 addressees = [body.node]
-                self._said(letter, turn)
+                self._said(message, turn)
             case _:
-                raise BadLetter("change-node", "it is about the policy of no node of this cluster")
+                raise BadMessage("change-node", "it is about the policy of no node of this cluster")
         for addressee in addressees:
-            self._relay(letter, addressee, turn)
+            self._relay(message, addressee, turn)
 
     def brief(self, node: bytes, turn: Turn) -> None:
         """Say to an offline node what others want to change, and what people said of its own changes."""
         self._forget_old(turn)
-        letters = [veto for (whose, _, _), veto in self._vetoes.items() if whose == node]
+        messages = [veto for (whose, _, _), veto in self._vetoes.items() if whose == node]
         for one in (one for kept in self._announced.values() for one in kept if one.ended is None):
-            letters += (
+            messages += (
                 [word.letter for word in self._words(one).values()]
                 if one.terms.node == node
                 else [one.letter]
             )
-        for letter in dict.fromkeys(letters):
-            self._relay(letter, node, turn)
+        for message in dict.fromkeys(messages):
+            self._relay(message, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """A node started: it hears what offline nodes announced while it was away."""
@@ -138,20 +138,20 @@ class PolicyCarrier:
 
     # What people ask.
 
-    def query(self, letter: Letter, turn: Turn) -> bool:
+    def query(self, message: Message, turn: Turn) -> bool:
         """A person asks which changes were announced, or for one of them; whether it is such a question."""
-        assert isinstance(letter.body, StatusQuery)
-        person, change_id = letter.header.sender, letter.header.request_id
+        assert isinstance(message.body, StatusQuery)
+        person, change_id = message.header.sender, message.header.request_id
         self._forget_old(turn)
-        if letter.body.want == "changes":
+        if message.body.want == "changes":
             listed = (one.terms for kept in self._announced.values() for one in kept)
             changes = tuple(OpenChange(terms.id, terms.node, terms.wallet_id) for terms in listed)
-            turn.tell(Kind.CHANGE_LIST, person, ChangeList(changes))
-        elif letter.body.want == "change":
+            turn.send(Kind.CHANGE_LIST, person, ChangeList(changes))
+        elif message.body.want == "change":
             found = self._find(change_id)
             if found is None:
                 unknown = Status(Told.REJECTED, ("change-unknown",), ())
-                turn.tell(Kind.STATUS, person, unknown, request_id=change_id)
+                turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
                 self._show(found, person, turn)
         else:
@@ -161,13 +161,13 @@ class PolicyCarrier:
     def _show(self, found: _Announced, person: bytes, turn: Turn) -> None:
         # The announcement last: a party that has it has all.
         word = self._words(found).get(person)
-        for letter in (
+        for message in (
             found.ended,
             None if word is None else word.receipts.get(found.terms.node),
             found.letter,
         ):
-            if letter is not None:
-                self._relay(letter, person, turn)
+            if message is not None:
+                self._relay(message, person, turn)
 
     def awaited(self, now: Now) -> Mapping[bytes, frozenset[bytes]]:
         """For each change that has not ended, who may have to say something of it."""
@@ -181,27 +181,29 @@ class PolicyCarrier:
 
     # What is kept.
 
-    def _announce(self, letter: Letter, turn: Turn) -> None:
+    def _announce(self, message: Message, turn: Turn) -> None:
         """Keep it; what people said of it is carried again."""
         self._forget_old(turn)
-        node, wall_ms, change_id = letter.header.sender, turn.now.wall_ms, terms_of(letter).id
+        node, wall_ms, change_id = message.header.sender, turn.now.wall_ms, terms_of(message).id
         old = self._find(change_id)
-        is_new = old is None or (old.letter != letter and old.ended is None)
+        is_new = old is None or (old.letter != message and old.ended is None)
         today = sum(at_ms > wall_ms - _DAY_MS for at_ms in self._written_at_ms.get(node, ()))
         if node in self._offline and is_new and today < MAX_A_DAY:
-            turn.note(ChangeHeard(wall_ms, letter.signed), letter.header.wallet_id)
+            turn.store(ChangeHeard(wall_ms, message.signed), message.header.wallet_id)
         else:
-            self._take(letter, wall_ms)
+            self._take(message, wall_ms)
         for word in self._words(old).values() if old is not None and old.ended is None else ():
             if not word.receipts:
                 self._relay(word.letter, node, turn)
 
-    def _take(self, letter: Letter, at_ms: int, *, is_written: bool = False) -> None:
+    def _take(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:
         """An announcement takes the place of its node's older one for that wallet id."""
-        terms, header = terms_of(letter), letter.header
-        until_ms = min(header.expires_at_ms, at_ms + (TRIP_MS if header.sender in self._offline else KEPT_MS))
+        terms, header = terms_of(message), message.header
+        until_ms = min(
+            header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else KEPT_MS)
+        )
         old = self._find(terms.id)
-        new = _Announced(terms, letter, until_ms, None if old is None else old.ended)
+        new = _Announced(terms, message, until_ms, None if old is None else old.ended)
         new.is_written = is_written or (old is not None and old.is_written)
         kept = self._announced.get(header.sender, [])
         kept = [*(one for one in kept if one.terms.wallet_id != terms.wallet_id), new]
@@ -218,48 +220,48 @@ class PolicyCarrier:
     def _words(self, one: _Announced) -> Mapping[bytes, Mail]:
         return self._mailbox.about(Kind.POLICY_CONSENT, one.terms.id)
 
-    def _said(self, letter: Letter, turn: Turn) -> None:
+    def _said(self, message: Message, turn: Turn) -> None:
         """A person's newest word of a change is kept, so that a node that is away hears of it too."""
-        body, sender = letter.body, letter.header.sender
+        body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
         found = self._find(body.change_id)
         if found is None or found.terms.node != body.node or self._roster.person(sender) is None:
             return
-        self._mailbox.put(letter, body.change_id)
+        self._mailbox.put(message, body.change_id)
         kept = [change for node, change, who in self._vetoes if (node, who) == (body.node, sender)]
         waits = body.node in self._offline and found.ended is None and not body.yes
         if waits and body.change_id not in kept and len(kept) < MAX_VETOES:
-            veto = ConsentKept(turn.now.wall_ms, body.change_id, sender, yes=False, letter=letter.signed)
-            turn.note(veto, found.terms.wallet_id)
+            veto = ConsentRecord(turn.now.wall_ms, body.change_id, sender, yes=False, letter=message.signed)
+            turn.store(veto, found.terms.wallet_id)
 
-    def _received(self, letter: Letter) -> list[bytes]:
+    def _received(self, message: Message) -> list[bytes]:
         """A node has a person's consent: the person is told."""
-        body = letter.body
+        body = message.body
         assert isinstance(body, PolicyReceipt)
         if self._roster.person(body.person) is None:
-            raise BadLetter("change-stranger", "a receipt for nobody of this cluster")
+            raise BadMessage("change-stranger", "a receipt for nobody of this cluster")
         found = self._find(body.change_id)
         if (
             found is not None
-            and found.terms.node == letter.header.sender
+            and found.terms.node == message.header.sender
             and body.person in self._words(found)
         ):
-            self._words(found)[body.person].receipts[found.terms.node] = letter
+            self._words(found)[body.person].receipts[found.terms.node] = message
         return [body.person]
 
-    def _ended(self, letter: Letter, turn: Turn) -> list[bytes]:
+    def _ended(self, message: Message, turn: Turn) -> list[bytes]:
         """A node says how its change ended; who else than the nodes is told: the people who said something of it."""
-        body = letter.body
+        body = message.body
         assert isinstance(body, PolicyEnded)
-        node, found = letter.header.sender, self._find(body.change_id)
+        node, found = message.header.sender, self._find(body.change_id)
         is_written = any(key[:2] == (node, body.change_id) for key in self._vetoes)
         people: list[bytes] = []
         if found is not None and found.terms.node == node:
             is_written |= found.is_written and found.ended is None
-            found.ended, people = found.ended or letter, list(self._words(found))
+            found.ended, people = found.ended or message, list(self._words(found))
         if is_written:
-            turn.note(
-                ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), letter.header.wallet_id
+            turn.store(
+                ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), message.header.wallet_id
             )
         return people
 
@@ -279,9 +281,9 @@ class PolicyCarrier:
             )
             self._keep_only(node, list(good))
 
-    def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
-        relay = PolicyRelay(int(letter.header.kind), letter.signed)
-        turn.tell(Kind.POLICY_RELAY, addressee, relay, wallet_id=letter.header.wallet_id)
+    def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
+        relay = PolicyRelay(int(message.header.kind), message.signed)
+        turn.send(Kind.POLICY_RELAY, addressee, relay, wallet_id=message.header.wallet_id)
 
 
 def _size(announced: _Announced) -> int:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.machine.turn import LETTER_LIFE_MS
-from cluster.messages.codec import Letter
+from cluster.machine.turn import MESSAGE_LIFE_MS
+from cluster.messages.codec import Message
 from cluster.messages.hello import RESTART_EVERY_MS
-from cluster.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedLetter
+from cluster.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMessage
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -32,17 +32,17 @@ class Presence:
     def __init__(self, schemes: tuple[str, ...]) -> None:
         self._schemes = schemes
         self._seen: dict[bytes, _Seen] = {}
-        self._wrong_clocks: dict[bytes, SignedLetter] = {}
+        self._wrong_clocks: dict[bytes, SignedMessage] = {}
 
-    def hear_clock(self, letter: Letter, wall_ms: int) -> None:
+    def receive_clock(self, message: Message, wall_ms: int) -> None:
         """Keep a node's heartbeat while it proves that its clock, or this one, is too wrong for letters to count."""
-        if isinstance(letter.body, Heartbeat):
-            self._wrong_clocks.pop(letter.header.sender, None)
-            is_wrong = abs(letter.body.clock_ms - wall_ms) > LETTER_LIFE_MS
+        if isinstance(message.body, Heartbeat):
+            self._wrong_clocks.pop(message.header.sender, None)
+            is_wrong = abs(message.body.clock_ms - wall_ms) > MESSAGE_LIFE_MS
             if is_wrong and len(self._wrong_clocks) < MAX_WRONG_CLOCKS:
-                self._wrong_clocks[letter.header.sender] = letter.signed
+                self._wrong_clocks[message.header.sender] = message.signed
 
-    def wrong_clock(self, who: bytes) -> SignedLetter | None:
+    def wrong_clock(self, who: bytes) -> SignedMessage | None:
         """The heartbeat that proves it, for clients."""
         return self._wrong_clocks.get(who)
 

@@ -11,24 +11,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.coordinator.held_wallets import HeldWallets
-from cluster.coordinator.people import PeopleDesk
-from cluster.coordinator.signing import SigningDesk
+from cluster.coordinator.people import PeopleHandler
+from cluster.coordinator.signing import SigningHandler
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     HeldAsk,
     HeldFinal,
     HeldList,
     HeldParts,
+    HeldReply,
     HeldRequest,
     HeldWallet,
     HeldWalletId,
-    HeldWord,
     Hello,
     Kind,
     NodeStatus,
     RecoveryAck,
-    SignedLetter,
+    SignedMessage,
     Status,
 )
 from cluster.messages.states import Stage, Told
@@ -54,61 +54,61 @@ class _Asked:
     until_ms: int
 
 
-class RebuildingDesk:
+class RebuildingHandler:
     """What nodes say they hold, and what they were asked for; in memory only."""
 
-    def __init__(self, wallets: HeldWallets, signing: SigningDesk, people: PeopleDesk) -> None:
+    def __init__(self, wallets: HeldWallets, signing: SigningHandler, people: PeopleHandler) -> None:
         self._wallets = wallets
         self._signing = signing
         self._people = people
         self._lists: dict[bytes, HeldList] = {}
-        self._said: dict[bytes, tuple[SignedLetter, int]] = {}
+        self._said: dict[bytes, tuple[SignedMessage, int]] = {}
         self._asked: dict[bytes, _Asked] = {}
         self._overdue: dict[bytes, list[bytes]] = {}
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one such letter from a node; raises BadLetter when it proves nothing."""
-        match letter.body:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle one such letter from a node; raises BadMessage when it proves nothing."""
+        match message.body:
             case HeldList() as held:
-                self._lists[letter.header.sender] = held
-                self._said[letter.header.sender] = letter.signed, turn.now.monotonic_ms
-                self._wallets.hear_used(letter.header.sender, held.wallets, turn)
+                self._lists[message.header.sender] = held
+                self._said[message.header.sender] = message.signed, turn.now.monotonic_ms
+                self._wallets.receive_used(message.header.sender, held.wallets, turn)
             case HeldWallet() as held:
-                self._was_asked(letter.header.wallet_id, letter)
-                self._wallets.take(letter.header.sender, held, turn)
+                self._was_asked(message.header.wallet_id, message)
+                self._wallets.take(message.header.sender, held, turn)
             case RecoveryAck(ack=ack):
-                self._wallets.acknowledged(letter, ack, turn)
+                self._wallets.acknowledged(message, ack, turn)
             case HeldRequest(request=request):
-                self._was_asked(letter.header.request_id, letter)
-                self._signing.held.request(letter.header.request_id, request, turn)
-            case HeldWord(word=word):
+                self._was_asked(message.header.request_id, message)
+                self._signing.held.request(message.header.request_id, request, turn)
+            case HeldReply(word=word):
                 self._people.held(word, turn)
             case HeldParts() as parts:
-                self._signing.held.parts(letter, parts, turn)
+                self._signing.held.parts(message, parts, turn)
             case HeldFinal() as final:
-                self._signing.held.final(letter, final, turn)
+                self._signing.held.final(message, final, turn)
             case _:
-                raise BadLetter("letter-kind", "it is none of what nodes hold")
+                raise BadMessage("letter-kind", "it is none of what nodes hold")
         self._ask(turn)
 
     def remind(self, node: bytes, hello: Hello, turn: Turn) -> None:
         """A node says what it holds only once; its Hello shows whether that, or a wallet, was lost on the way."""
         complete = [one.wallet_id for one in hello.wallets if one.stage == Stage.COMPLETE]
         if complete and node not in self._said:
-            turn.tell(Kind.HELD_ASK, node, HeldAsk((), ()))
+            turn.send(Kind.HELD_ASK, node, HeldAsk((), ()))
         held = self._lists.get(node, HeldList((), ()))
         lost = [HeldWalletId(one, 0, 0) for one in complete if self._wallets.lacks(one)]
         if lost and not any(self._wallets.lacks(one.wallet_id) for one in held.wallets):
             self._lists[node] = HeldList(tuple(lost), held.requests)
 
-    def vouch(self, question: Letter, turn: Turn) -> None:
+    def vouch(self, question: Message, turn: Turn) -> None:
         """Pass on to a client what each node signed of used addresses just now, or have it say that for the next time.
 
         A node of release 1 says nothing to that.
         """
         for node, (said, heard_at_ms) in self._said.items():
             if turn.now.monotonic_ms - heard_at_ms > FRESH_MS:
-                turn.tell(Kind.HELD_ASK, node, HeldAsk((), ()))
+                turn.send(Kind.HELD_ASK, node, HeldAsk((), ()))
             else:
                 word = NodeStatus(node, "online", None, heard=said)
                 turn.reply(question, Kind.STATUS, Status(Told.RUNNING, (), (word,)))
@@ -127,15 +127,15 @@ class RebuildingDesk:
         self._ask(turn)
         return now_ms + REPEAT_MS if self._asked else None
 
-    def _was_asked(self, thing: bytes, letter: Letter) -> None:
+    def _was_asked(self, thing: bytes, message: Message) -> None:
         """One answer is taken for each question, also a late one: a slow line may bring no other."""
-        node, asked = letter.header.sender, self._asked.get(thing)
+        node, asked = message.header.sender, self._asked.get(thing)
         if asked is not None and asked.node == node:
             del self._asked[thing]
         elif thing in self._overdue.get(node, ()):
             self._overdue[node].remove(thing)
         else:
-            raise BadLetter("held-unasked", "nobody asked this node for it")
+            raise BadMessage("held-unasked", "nobody asked this node for it")
         self._forget(node, thing)
 
     def _forget(self, node: bytes, thing: bytes) -> None:
@@ -159,4 +159,4 @@ class RebuildingDesk:
             for thing in (*wallets, *requests):
                 self._asked[thing] = _Asked(node, turn.now.monotonic_ms + ANSWER_MS)
             if wallets or requests:
-                turn.tell(Kind.HELD_ASK, node, HeldAsk(tuple(wallets), tuple(requests)))
+                turn.send(Kind.HELD_ASK, node, HeldAsk(tuple(wallets), tuple(requests)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeSaid
 from cluster.messages.heads import BEATS_AT_ONCE
 from cluster.messages.kinds import (
@@ -18,7 +18,7 @@ from cluster.messages.kinds import (
     HeadSaid,
     Heartbeat,
     Kind,
-    SignedLetter,
+    SignedMessage,
     TrialRelay,
     TrialSaid,
 )
@@ -31,22 +31,22 @@ MAX_KEPT = 8
 """Of how many wallets one issuer's freeze is kept."""
 
 
-class FreezeCarrier:
+class FreezeForwarder:
     """Carries freezes to nodes, and receipts back. An issuer says its freeze again, so none is written down."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
         self._roster = roster
         self._mailbox = mailbox
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
-        body = letter.body
+        body = message.body
         if isinstance(body, FreezeSaid):
-            self._said(letter, body, turn)
+            self._said(message, body, turn)
         elif isinstance(body, FreezeReceipt) and self._roster.role_of(body.issuer) in {"node", "person"}:
-            self._received(letter, body, turn)
+            self._received(message, body, turn)
         else:
-            raise BadLetter("freeze-stranger", "a receipt for nobody of this cluster")
+            raise BadMessage("freeze-stranger", "a receipt for nobody of this cluster")
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """A node started, or came back: it hears of every freeze that is still good."""
@@ -55,10 +55,10 @@ class FreezeCarrier:
                 if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
                     self._relay(frozen.letter, node, turn)
 
-    def _said(self, letter: Letter, said: FreezeSaid, turn: Turn) -> None:
-        issuer, wallet_id = letter.header.sender, letter.header.wallet_id
+    def _said(self, message: Message, said: FreezeSaid, turn: Turn) -> None:
+        issuer, wallet_id = message.header.sender, message.header.wallet_id
         old = self._find(issuer, wallet_id, said.freeze_id)
-        frozen = self._mailbox.put(letter, wallet_id)
+        frozen = self._mailbox.put(message, wallet_id)
         frozen.receipts = {} if old is None else old.receipts
         others = sorted(
             (by[issuer].letter.header.expires_at_ms, wallet)
@@ -69,26 +69,26 @@ class FreezeCarrier:
             self._mailbox.drop(Kind.FREEZE, wallet, issuer)
         for node in self._roster.nodes:
             if node.identity != issuer and node.identity not in frozen.receipts:
-                self._relay(letter, node.identity, turn)
+                self._relay(message, node.identity, turn)
         for receipt in frozen.receipts.values():
             self._relay(receipt, issuer, turn)
 
-    def _received(self, letter: Letter, receipt: FreezeReceipt, turn: Turn) -> None:
-        frozen = self._find(receipt.issuer, letter.header.wallet_id, receipt.freeze_id)
+    def _received(self, message: Message, receipt: FreezeReceipt, turn: Turn) -> None:
+        frozen = self._find(receipt.issuer, message.header.wallet_id, receipt.freeze_id)
         if frozen is not None:
-            frozen.receipts[letter.header.sender] = letter
-        self._relay(letter, receipt.issuer, turn)
+            frozen.receipts[message.header.sender] = message
+        self._relay(message, receipt.issuer, turn)
 
     def _find(self, issuer: bytes, wallet_id: bytes, freeze_id: bytes) -> Mail | None:
         mail = self._mailbox.about(Kind.FREEZE, wallet_id).get(issuer)
         said = None if mail is None else mail.letter.body
         return mail if isinstance(said, FreezeSaid) and said.freeze_id == freeze_id else None
 
-    def _relay(self, letter: Letter, addressee: bytes, turn: Turn) -> None:
-        if addressee == letter.header.sender:
+    def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
+        if addressee == message.header.sender:
             return
-        relay = FreezeRelay(int(letter.header.kind), letter.signed)
-        turn.tell(Kind.FREEZE_RELAY, addressee, relay, wallet_id=letter.header.wallet_id)
+        relay = FreezeRelay(int(message.header.kind), message.signed)
+        turn.send(Kind.FREEZE_RELAY, addressee, relay, wallet_id=message.header.wallet_id)
 
 
 LIVES_KEPT = 4
@@ -101,25 +101,25 @@ Answered at once, each would lose a heartbeat of the other whenever they change 
 """
 
 
-class HeadCarrier:
+class HeadForwarder:
     """Keeps each node's newest heartbeats, and gives a node that speaks those of the others, a few letters at most."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
-        self._newest: dict[bytes, dict[bytes, SignedLetter]] = {}
+        self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
         self._given: dict[bytes, set[bytes]] = {}
         self._answer_at_ms: dict[bytes, int] = {}
 
-    def newest(self, node: bytes) -> SignedLetter | None:
+    def newest(self, node: bytes) -> SignedMessage | None:
         """A node's newest heartbeat, if there was one."""
         return next(reversed(self._newest.get(node, {}).values()), None)
 
-    def _beat(self, letter: Letter, turn: Turn) -> None:
+    def _beat(self, message: Message, turn: Turn) -> None:
         """Keep a heartbeat; its answer follows shortly."""
-        node = letter.header.sender
+        node = message.header.sender
         kept = self._newest.setdefault(node, {})
-        kept.pop(letter.header.boot_id, None)
-        kept[letter.header.boot_id] = letter.signed
+        kept.pop(message.header.boot_id, None)
+        kept[message.header.boot_id] = message.signed
         if len(kept) > LIVES_KEPT:
             kept.pop(next(iter(kept)))
         self._answer_at_ms.setdefault(node, turn.now.monotonic_ms + ANSWER_AFTER_MS)
@@ -137,89 +137,89 @@ class HeadCarrier:
         given = self._given.get(node, set())
         due = [signed for signed in others if signed.signature not in given]
         for start in range(0, len(due), BEATS_AT_ONCE):
-            turn.tell(Kind.BEATS, node, Beats(tuple(due[start : start + BEATS_AT_ONCE])))
+            turn.send(Kind.BEATS, node, Beats(tuple(due[start : start + BEATS_AT_ONCE])))
         self._given[node] = {signed.signature for signed in others}
 
-    def _beats(self, node: bytes) -> list[SignedLetter]:
+    def _beats(self, node: bytes) -> list[SignedMessage]:
         return list(self._newest.get(node, {}).values())
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Keep a heartbeat; pass a question for heads on to every other node, and an answer to the asker."""
-        body = letter.body
+        body = message.body
         if isinstance(body, Heartbeat):
-            self._beat(letter, turn)
+            self._beat(message, turn)
             return
         if isinstance(body, HeadAsk):
-            addressees = [node for node in self._nodes if node != letter.header.sender]
+            addressees = [node for node in self._nodes if node != message.header.sender]
         elif isinstance(body, HeadSaid) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
-            raise BadLetter("head-stranger", "no node of this cluster asked")
-        relay = HeadRelay(int(letter.header.kind), letter.signed)
+            raise BadMessage("head-stranger", "no node of this cluster asked")
+        relay = HeadRelay(int(message.header.kind), message.signed)
         for node in addressees:
-            turn.tell(Kind.HEAD_RELAY, node, relay)
+            turn.send(Kind.HEAD_RELAY, node, relay)
 
 
-class ClockCarrier:
+class ClockForwarder:
     """Carries a node's question to every other node, and an answer to the asker."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
-        body = letter.body
+        body = message.body
         if isinstance(body, ClockAsk):
-            addressees = [node for node in self._nodes if node != letter.header.sender]
+            addressees = [node for node in self._nodes if node != message.header.sender]
         elif isinstance(body, ClockSaid) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
-            raise BadLetter("clock-stranger", "no node of this cluster asked for the time")
-        relay = ClockRelay(int(letter.header.kind), letter.signed)
+            raise BadMessage("clock-stranger", "no node of this cluster asked for the time")
+        relay = ClockRelay(int(message.header.kind), message.signed)
         for node in addressees:
-            turn.tell(Kind.CLOCK_RELAY, node, relay)
+            turn.send(Kind.CLOCK_RELAY, node, relay)
 
 
-class TrialCarrier:
+class TrialForwarder:
     """Carries a client's trial to every node, and what a node says of it to the asker.
 
     Each may be as large as a request, and goes to all: so a client has no more of them than a node would answer.
     """
 
-    def __init__(self, roster: Roster, shelf: HasQuota) -> None:
+    def __init__(self, roster: Roster, request_store: HasQuota) -> None:
         self._roster = roster
-        self._tries = Tries(shelf)
+        self._tries = Tries(request_store)
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
-        header, body = letter.header, letter.body
+        header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
         if isinstance(body, TrialSaid):
             if self._roster.client(body.client) is None:
-                raise BadLetter("trial-stranger", "no client of this cluster asked")
+                raise BadMessage("trial-stranger", "no client of this cluster asked")
             addressees = [body.client]
         elif not self._tries.one_more(header.sender, turn.now.wall_ms):
-            turn.reply(letter, Kind.BUSY, Busy(60_000))
+            turn.reply(message, Kind.BUSY, Busy(60_000))
             return
         for one in addressees:
-            relay = TrialRelay(letter.signed)
-            turn.tell_of(header, Kind.TRIAL_RELAY, one, relay)
+            relay = TrialRelay(message.signed)
+            turn.send_about(header, Kind.TRIAL_RELAY, one, relay)
 
 
-class SwapCarrier:
+class SwapForwarder:
     """Carries a client's question for swaps to the node that it names, and the answer back."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
 
-    def carry(self, letter: Letter, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Pass a letter on, whole; the receiver checks who signed it."""
-        header, body = letter.header, letter.body
+        header, body = message.header, message.body
         if isinstance(body, SwapsAsk) and self._roster.node(body.node) is not None:
             to = body.node
         elif isinstance(body, SwapsSaid) and self._roster.client(body.client) is not None:
             to = body.client
         else:
-            raise BadLetter("swaps-stranger", "it is for nobody of this cluster")
-        relay = SwapsRelay(letter.signed)
-        turn.tell_of(header, Kind.SWAPS_RELAY, to, relay)
+            raise BadMessage("swaps-stranger", "it is for nobody of this cluster")
+        relay = SwapsRelay(message.signed)
+        turn.send_about(header, Kind.SWAPS_RELAY, to, relay)

@@ -15,7 +15,7 @@ from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Identity, Letter, Mouth, open_inner
+from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
 from cluster.messages.kinds import NO_ID, Kind, Request
 from cluster.records.listed import Listed
 from cluster.requests.subject import Subject, describe
@@ -55,12 +55,14 @@ class RescueCoordinator(Coordinator):
         """Ask for the rescue, once; BadRequest when the PSBT makes no sense."""
         if self.request_id != NO_ID:
             raise ValueError("it has asked already, and asks for nothing else")
-        turn = Turn(now, entropy, self.head, Mouth(self._identity, self.roster.cluster_id, self._boot_id))
+        turn = Turn(
+            now, entropy, self.head, MessageSigner(self._identity, self.roster.cluster_id, self._boot_id)
+        )
         body = Request(psbt, "rescue", turn.random())
         subject = describe(self._wallet, body, self._identity.public)
-        letter = self._signed(body, subject, now.wall_ms + life_ms)
+        message = self._signed(body, subject, now.wall_ms + life_ms)
         turn = self._turn(now, entropy)
-        self.signing.request(letter, turn)
+        self.signing.request(message, turn)
         self.request_id = subject.request_id
         return subject, self._end(turn)
 
@@ -70,9 +72,9 @@ class RescueCoordinator(Coordinator):
         jobs = self.signing.jobs
         return jobs.whole.get(self.request_id) or jobs.ended.get(self.request_id)
 
-    def _signed(self, body: Request, subject: Subject, expires_at_ms: int) -> Letter:
-        mouth = Mouth(self._identity, self.roster.cluster_id, self._boot_id)
-        signed = mouth.say(
+    def _signed(self, body: Request, subject: Subject, expires_at_ms: int) -> Message:
+        message_signer = MessageSigner(self._identity, self.roster.cluster_id, self._boot_id)
+        signed = message_signer.send(
             Kind.REQUEST,
             self._identity.public,
             body,
@@ -82,22 +84,22 @@ class RescueCoordinator(Coordinator):
         )
         return open_inner(signed, Kind.REQUEST)
 
-    def _handle(self, letter: Letter, role: str, turn: Turn) -> None:
+    def _handle(self, message: Message, role: str, turn: Turn) -> None:
         """Only nodes are heard, and people, and only about this rescue."""
         heard = {"node": _HEARD, "person": _OF_PEOPLE}.get(role, set())
-        if letter.header.kind not in heard:
-            raise BadLetter("rescue-only", f"no {letter.header.kind.name} has a place in a rescue")
-        super()._handle(letter, role, turn)
+        if message.header.kind not in heard:
+            raise BadMessage("rescue-only", f"no {message.header.kind.name} has a place in a rescue")
+        super()._handle(message, role, turn)
 
     def _end(self, turn: Turn) -> Step:
         """What it would tell its client it knows itself; its own node must not be told as if it were one."""
         step = super()._end(turn)
         people = {person.identity for person in self.roster.people}
         return Step(
-            step.remember,
+            step.store,
             tuple(
                 out
-                for out in step.say
+                for out in step.send
                 if out.addressee in people or msgpack.decode(out.letter)[0][1] not in _NOT_TO_NODES
             ),
             step.ask,

@@ -12,9 +12,9 @@ from cluster.coordinator.asking import Asking
 from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
-from cluster.coordinator.signing_replies import Telling
+from cluster.coordinator.signing_replies import SigningReplies
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     NO_ID,
     Cosigned,
@@ -26,10 +26,10 @@ from cluster.messages.kinds import (
     Order,
     OrderEntry,
     PartialSignatures,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
 )
-from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, FinalKept
+from cluster.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.request_store import most_sessions
 from cluster.requests.subject import Signed, Subject, ended
@@ -45,7 +45,7 @@ SESSION_LIFE_MS = 8_000
 class Sessions:
     """Who signs together, and what comes of it."""
 
-    def __init__(self, jobs: Jobs, choice: Choice, asking: Asking, voice: Telling) -> None:
+    def __init__(self, jobs: Jobs, choice: Choice, asking: Asking, voice: SigningReplies) -> None:
         self._jobs = jobs
         self._choice = choice
         self._asking = asking
@@ -67,7 +67,7 @@ class Sessions:
         chosen = self._choice.quorum(job, ready, now)
         if chosen is not None and len(job.sessions) >= most_sessions(job.subject.wallet.charter):
             self.close(job, "sessions-exhausted", turn)
-            self._voice.tell_client(job, job.subject.client, turn)
+            self._voice.send_to_client(job, job.subject.client, turn)
             return
         if chosen is not None:
             if not self._choice.awaits_better(job, chosen, now):
@@ -76,7 +76,7 @@ class Sessions:
         for node in nodes:
             if node not in ready and not job.nonces_follow(node, now):
                 job.asked_at_ms.setdefault(node, now.monotonic_ms)
-                self._voice.say_again(Kind.NONCE_REQUEST, node, NonceRequest(len(job.sessions)), job, turn)
+                self._voice.resend(Kind.NONCE_REQUEST, node, NonceRequest(len(job.sessions)), job, turn)
 
     def _order(self, job: Job, chosen: frozenset[int], turn: Turn) -> None:
         subject = job.subject
@@ -104,36 +104,34 @@ class Sessions:
         job.possible_since_ms = None
         for node in session.members:
             if node not in session.psigs:
-                self._voice.say_again(
-                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
-                )
+                self._voice.resend(Kind.ORDER, node, session.order, job, turn, session_id=session.session_id)
         if session.is_complete:
             self._finish(job, session, turn)
         elif job.untold:  # the order went first
-            self._voice.tell_client(job, job.subject.client, turn)
+            self._voice.send_to_client(job, job.subject.client, turn)
 
-    def psigs(self, job: Job, letter: Letter, body: PartialSignatures, turn: Turn) -> None:
+    def psigs(self, job: Job, message: Message, body: PartialSignatures, turn: Turn) -> None:
         """A signer's answer to an order; with the last one the session ends."""
-        node = letter.header.sender
+        node = message.header.sender
         # The newest first: signers that give no nonces make the same session again when they are ordered again.
-        known = (s for s in reversed(job.sessions) if s.session_id == letter.header.session_id)
+        known = (s for s in reversed(job.sessions) if s.session_id == message.header.session_id)
         session = next(known, None)
         if session is None:
             return  # it answers an order of this coordinator's earlier life: sessions end with the process
         if node not in session.members:
-            raise BadLetter("session-unknown", "it answers an order that others were given")
+            raise BadMessage("session-unknown", "it answers an order that others were given")
         if node in job.culprits or session.is_complete:
             return  # a proof for each repetition would fill the disk
         if len(body.psigs) != job.subject.count:
-            self._convict(job, session, {node: ("psig-count", letter.signed)}, turn)
+            self._convict(job, session, {node: ("psig-count", message.signed)}, turn)
             return
         first = session.psigs.get(node)
         if first is not None:  # said before: whatever was to be looked at in it was
             if first[0] != body.psigs and job.subject.route.group.gives_nonces:
                 job.culprits[node] = "psig-twice"
-                self._write_down(job, node, (first[1], letter.signed), turn)
+                self._write_down(job, node, (first[1], message.signed), turn)
             return
-        session.psigs[node] = (body.psigs, letter.signed)
+        session.psigs[node] = (body.psigs, message.signed)
         if session.is_complete:
             self._finish(job, session, turn)
         elif not session.open:  # passed over, and here at last
@@ -208,27 +206,27 @@ class Sessions:
             SignerPart(s.participant, s.pubnonces, tuple(parts.get(s.participant, ())))
             for s in session.signers
         )
-        turn.note(
-            CosigningKept(turn.now.wall_ms, job.subject.request_id, given), job.subject.wallet.wallet_id
+        turn.store(
+            CosigningRecord(turn.now.wall_ms, job.subject.request_id, given), job.subject.wallet.wallet_id
         )
-        self._voice.tell_client(job, job.subject.client, turn)
+        self._voice.send_to_client(job, job.subject.client, turn)
 
-    def held_parts(self, job: Job, letter: Letter, held: HeldParts, turn: Turn) -> None:
+    def held_parts(self, job: Job, message: Message, held: HeldParts, turn: Turn) -> None:
         """One node's part of a session that this coordinator forgot; with the last node's it stands again."""
-        subject, session_id = job.subject, letter.header.session_id
-        me = subject.wallet.charter.participant(letter.header.sender)
+        subject, session_id = job.subject, message.header.session_id
+        me = subject.wallet.charter.participant(message.header.sender)
         signers = tuple(Signer(part.participant, part.pubnonces) for part in held.signers)
         participants = frozenset(signer.participant for signer in signers)
         outside = {signer for signer in signers if signer.participant not in subject.route.nodes}
         sound = len(participants) == len(signers) and subject.route.admits(participants)
         # Nonces that no outsider committed to would be parts that nobody could ever complete.
         if not sound or not subject.route.outsiders or outside != set(subject.outside(participants)):
-            raise BadLetter("held-parts", "these make no quorum of this request in a wallet of outsiders")
+            raise BadMessage("held-parts", "these make no quorum of this request in a wallet of outsiders")
         mine = next((part.psigs for part in held.signers if part.participant == me), ())
         if me is None or not _is_part(subject, signers, me, mine, session_id):
-            raise BadLetter("held-parts", "it is not this node's part of the session that it names")
-        kept = job.held.setdefault(letter.header.sender, {})
-        kept[session_id] = (mine, letter.signed)
+            raise BadMessage("held-parts", "it is not this node's part of the session that it names")
+        kept = job.held.setdefault(message.header.sender, {})
+        kept[session_id] = (mine, message.signed)
         while len(kept) > MAX_HELD_SESSIONS:
             kept.pop(next(iter(kept)))
         if job.holds_until_ms is None:
@@ -243,21 +241,21 @@ class Sessions:
             self._finish(job, Session(session_id, members, signers, Order((), ()), 0, given), turn)
 
     def held_final(self, job: Job, held: HeldFinal, turn: Turn) -> None:
-        """How a request ended, as a node has it; BadLetter when that finishes nothing."""
+        """How a request ended, as a node has it; BadMessage when that finishes nothing."""
         try:
             self._finalise(job, Signed(held.signatures, held.signers), turn)
         except BadRequest as bad:
-            raise BadLetter("final-invalid", str(bad)) from None
+            raise BadMessage("final-invalid", str(bad)) from None
 
-    def cosigned(self, job: Job, letter: Letter, body: Cosigned, turn: Turn) -> None:
+    def cosigned(self, job: Job, message: Message, body: Cosigned, turn: Turn) -> None:
         """A co-signer has signed, as the client says; with the last one the request ends."""
         try:
             signed = ended(job.subject, job.parts, body)
         except Blame:
-            self._voice.reject(letter.header, "cosign-invalid", turn)
+            self._voice.reject(message.header, "cosign-invalid", turn)
             return
         except BadRequest as bad:
-            self._voice.reject(letter.header, bad.code, turn)
+            self._voice.reject(message.header, bad.code, turn)
             return
         self._finalise_or_close(job, signed, turn)
 
@@ -275,7 +273,7 @@ class Sessions:
     def _end_one(self, job: Job, final: Final, turn: Turn) -> None:
         subject = job.subject
         wallet = subject.wallet
-        kept = FinalKept(
+        kept = FinalRecord(
             turn.now.wall_ms,
             subject.request_id,
             final.signatures,
@@ -283,12 +281,12 @@ class Sessions:
             final.transaction,
             *subject.next_indexes,
         )
-        turn.note(kept, wallet.wallet_id)
-        self._voice.tell_client(job, subject.client, turn)
+        turn.store(kept, wallet.wallet_id)
+        self._voice.send_to_client(job, subject.client, turn)
         self._asking.ended(job, final, turn)
 
     def _convict(
-        self, job: Job, session: Session, lies: Mapping[bytes, tuple[str, SignedLetter]], turn: Turn
+        self, job: Job, session: Session, lies: Mapping[bytes, tuple[str, SignedMessage]], turn: Turn
     ) -> None:
         """Remember who cheated, with the letters that prove it: the order's entries and the signed answer."""
         session.open = False
@@ -299,12 +297,12 @@ class Sessions:
                 self._write_down(job, identity, (*proof, answer), turn)
         for node in session.psigs.keys() - job.culprits.keys():
             job.settle(node, session.session_id)
-        self._voice.tell_client(job, job.subject.client, turn)
+        self._voice.send_to_client(job, job.subject.client, turn)
 
-    def _write_down(self, job: Job, node: bytes, proof: tuple[SignedLetter, ...], turn: Turn) -> None:
+    def _write_down(self, job: Job, node: bytes, proof: tuple[SignedMessage, ...], turn: Turn) -> None:
         job.nonces.pop(node, None)
-        kept = ComplaintKept(turn.now.wall_ms, node, job.culprits[node], proof)
-        turn.note(kept, job.subject.wallet.wallet_id)
+        kept = ComplaintRecord(turn.now.wall_ms, node, job.culprits[node], proof)
+        turn.store(kept, job.subject.wallet.wallet_id)
 
     def lost(self, job: Job, node: bytes, turn: Turn, about: bytes = NO_ID) -> None:
         """A node cannot end what it was ordered: nobody is to blame, but others come first now.
@@ -330,7 +328,7 @@ class Sessions:
     @staticmethod
     def close(job: Job, code: str, turn: Turn) -> None:
         """End a request without a signature, and remember why."""
-        turn.note(ClosedKept(turn.now.wall_ms, job.subject.request_id, code), job.subject.wallet.wallet_id)
+        turn.store(ClosedRecord(turn.now.wall_ms, job.subject.request_id, code), job.subject.wallet.wallet_id)
 
 
 def _is_part(

@@ -16,9 +16,9 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
-from cluster.coordinator.signing_replies import REPEAT_MS, Telling
+from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, header_of
+from cluster.messages.codec import BadMessage, Message, header_of
 from cluster.messages.kinds import (
     MAX_INPUTS,
     NO_ID,
@@ -36,8 +36,8 @@ from cluster.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.records.journal import ClosedKept, ComplaintKept, CosigningKept, RequestKept
-from cluster.records.past import Chain
+from cluster.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, RequestRecord
+from cluster.records.past import RecordLog
 from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.requests.bad_request import BadRequest
 from cluster.roster.roster import Roster
@@ -53,17 +53,17 @@ LOOK_EVERY_MS = 100
 """While letters come in, what only time brings is looked at this often, and not with every letter."""
 
 
-class SigningDesk:
+class SigningHandler:
     """The signing half of a coordinator."""
 
     def __init__(
-        self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet], chain: Chain
+        self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet], chain: RecordLog
     ) -> None:
         self._roster = roster
         self._presence = presence
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
-        self._voice = Telling(presence)
+        self._voice = SigningReplies(presence)
         choice = Choice(roster, presence)
         self._asking = Asking(presence, choice, self._voice)
         self.sessions = Sessions(self.jobs, choice, self._asking, self._voice)
@@ -73,10 +73,10 @@ class SigningDesk:
 
     # What clients ask.
 
-    def request(self, letter: Letter, turn: Turn) -> None:
+    def request(self, message: Message, turn: Turn) -> None:
         """A client's signed request: store it, propose it to those who sign, and read it after that."""
-        header = letter.header
-        if self._tell_known(letter, turn):
+        header = message.header
+        if self._tell_known(message, turn):
             return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign:
@@ -88,27 +88,27 @@ class SigningDesk:
         if not self.jobs.room_for(header.sender, turn.now.wall_ms):
             self._busy(header, turn)
             return
-        code = "" if self._is_read_later(wallet, letter, turn) else fault_of(wallet, letter)
+        code = "" if self._is_read_later(wallet, message, turn) else fault_of(wallet, message)
         if code:
             self._decline(header, code, turn)
             return
-        assert isinstance(letter.body, Request)
-        turn.note(RequestKept(turn.now.wall_ms, letter.signed), header.wallet_id)
-        asked = self._asking.first(wallet, wallet.routes[letter.body.leaf], turn.now)
+        assert isinstance(message.body, Request)
+        turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
+        asked = self._asking.first(wallet, wallet.routes[message.body.leaf], turn.now)
         self._asked[header.request_id] = (turn.now.monotonic_ms, asked)
         self._asking.news.before_asking(asked, turn)
         for node in asked:
-            self._voice.propose(letter, node, turn)
+            self._voice.propose(message, node, turn)
 
-    def _is_read_later(self, wallet: Wallet, letter: Letter, turn: Turn) -> bool:
+    def _is_read_later(self, wallet: Wallet, message: Message, turn: Turn) -> bool:
         """Whether a request is stored and proposed before anybody here has read it."""
-        assert isinstance(letter.body, Request)
-        route = wallet.routes.get(letter.body.leaf)
+        assert isinstance(message.body, Request)
+        route = wallet.routes.get(message.body.leaf)
         return (
             route is not None
-            and not is_too_large(wallet, route, min(MAX_INPUTS, len(letter.body.psbt) // COIN_BYTES))
-            and not self.jobs.knows(letter.header.request_id)  # the id may be another client's, and a lie
-            and self.jobs.trusts(letter.header.sender, turn.now.wall_ms)
+            and not is_too_large(wallet, route, min(MAX_INPUTS, len(message.body.psbt) // COIN_BYTES))
+            and not self.jobs.knows(message.header.request_id)  # the id may be another client's, and a lie
+            and self.jobs.trusts(message.header.sender, turn.now.wall_ms)
         )
 
     def _decline(self, header: Header, code: str, turn: Turn) -> None:
@@ -120,7 +120,7 @@ class SigningDesk:
 
     @staticmethod
     def _busy(header: Header, turn: Turn) -> None:
-        turn.tell_of(header, Kind.BUSY, header.sender, Busy(10_000))
+        turn.send_about(header, Kind.BUSY, header.sender, Busy(10_000))
 
     def read(self, turn: Turn) -> None:
         """Read what an earlier step has stored: its letters have left, so the nodes read it at the same time."""
@@ -130,116 +130,118 @@ class SigningDesk:
             begun = self._asked.pop(trace.request_id, None)
             try:
                 job = self.jobs.read(trace)
-            except (BadRequest, BadLetter) as bad:
-                turn.note(ClosedKept(turn.now.wall_ms, trace.request_id, SENSELESS), trace.wallet_id)
+            except (BadRequest, BadMessage) as bad:
+                turn.store(ClosedRecord(turn.now.wall_ms, trace.request_id, SENSELESS), trace.wallet_id)
                 self._decline(header, bad.code, turn)
                 continue
             # Another coordinator may have given out another file, and a client without records would take this one too.
             is_only = len(self._roster.coordinators) == 1
             parts = self.jobs.given_before(job) if is_only and job.state == State.OPEN else ()
             if parts:
-                kept = CosigningKept(turn.now.wall_ms, job.subject.request_id, parts)
-                turn.note(kept, job.subject.wallet.wallet_id)
+                kept = CosigningRecord(turn.now.wall_ms, job.subject.request_id, parts)
+                turn.store(kept, job.subject.wallet.wallet_id)
             if begun is not None:  # in this life, and its client waits for an answer
                 job.begun_at_ms, asked = begun
                 job.said_at_ms = {(Kind.PROPOSE, node + NO_ID): job.begun_at_ms for node in asked}
                 job.spared = frozenset(job.nodes).difference(asked)
                 job.untold = True
 
-    def cosigned(self, letter: Letter, body: Cosigned, turn: Turn) -> None:
+    def cosigned(self, message: Message, body: Cosigned, turn: Turn) -> None:
         """What a co-signer added to a partly signed request, from its client."""
-        job = self.jobs.whole.get(letter.header.request_id)
-        if job is None or job.state != State.COSIGNING or job.subject.client != letter.header.sender:
-            self.query(letter, turn)
+        job = self.jobs.whole.get(message.header.request_id)
+        if job is None or job.state != State.COSIGNING or job.subject.client != message.header.sender:
+            self.query(message, turn)
             return
-        self.sessions.cosigned(job, letter, body, turn)
+        self.sessions.cosigned(job, message, body, turn)
 
-    def query(self, letter: Letter, turn: Turn) -> None:
+    def query(self, message: Message, turn: Turn) -> None:
         """A client asks how its request stands."""
-        if not self._tell_known(letter, turn):
-            self._voice.reject(letter.header, "request-unknown", turn)
+        if not self._tell_known(message, turn):
+            self._voice.reject(message.header, "request-unknown", turn)
 
-    def _tell_known(self, letter: Letter, turn: Turn) -> bool:
+    def _tell_known(self, message: Message, turn: Turn) -> bool:
         """Say to the client how its own request stands; False when it has none of that id."""
-        header = letter.header
+        header = message.header
         job = self.jobs.whole.get(header.request_id)
         trace = self.jobs.trace(header.request_id)
         if job is not None and job.subject.client == header.sender:
-            self._voice.tell_client(job, header.sender, turn)
+            self._voice.send_to_client(job, header.sender, turn)
             return True
         if trace is not None and trace.client == header.sender:
-            self._voice.tell_ended(trace, self._wallets[trace.wallet_id].charter, turn)
+            self._voice.send_ended(trace, self._wallets[trace.wallet_id].charter, turn)
             return True
         return False
 
     # What nodes answer.
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one signing letter from a node; raises BadLetter when it makes no sense."""
-        node = letter.header.sender
-        trace = self.jobs.trace(letter.header.request_id)
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle one signing letter from a node; raises BadMessage when it makes no sense."""
+        node = message.header.sender
+        trace = self.jobs.trace(message.header.request_id)
         if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
-            if isinstance(letter.body, Busy):
-                wait_ms = max(REPEAT_MS, min(letter.body.retry_after_ms, MAX_RETRY_MS))
+            if isinstance(message.body, Busy):
+                wait_ms = max(REPEAT_MS, min(message.body.retry_after_ms, MAX_RETRY_MS))
                 self._asking.news.busy(node, trace.request_id, wait_ms, turn.now)
-            self._tell_node(trace.final, letter, turn)
+            self._tell_node(trace.final, message, turn)
             return
-        job = self.jobs.whole.get(letter.header.request_id)
+        job = self.jobs.whole.get(message.header.request_id)
         if job is None:
-            raise BadLetter("request-unknown", "no such request is kept here")
+            raise BadMessage("request-unknown", "no such request is kept here")
         if job.subject.wallet.charter.participant(node) is None:
-            raise BadLetter("request-stranger", "not this node's request")
-        if letter.header.wallet_id != job.subject.wallet.wallet_id:
-            raise BadLetter(
+            raise BadMessage("request-stranger", "not this node's request")
+        if message.header.wallet_id != job.subject.wallet.wallet_id:
+            raise BadMessage(
                 "letter-wallet", "it names another wallet, and no node would take an order with it"
             )
         if job.state != State.OPEN:
-            if isinstance(letter.body, PartialSignatures):  # a late signature still counts
-                self.sessions.psigs(job, letter, letter.body, turn)
+            if isinstance(message.body, PartialSignatures):  # a late signature still counts
+                self.sessions.psigs(job, message, message.body, turn)
             return
-        self._dispatch(job, letter, turn)
+        self._dispatch(job, message, turn)
         self._asking.go_on(job, turn)
         self.sessions.advance(job, turn)
 
-    def _dispatch(self, job: Job, letter: Letter, turn: Turn) -> None:
-        node = letter.header.sender
+    def _dispatch(self, job: Job, message: Message, turn: Turn) -> None:
+        node = message.header.sender
         job.stalled.discard(node)
-        match letter.body:
+        match message.body:
             case Verdict():
-                self._verdict(job, letter, letter.body, turn)
+                self._verdict(job, message, message.body, turn)
             case Nonces():
-                self._nonces(job, letter, letter.body, turn)
+                self._nonces(job, message, message.body, turn)
             case Withdraw():
                 job.verdicts.pop(node, None)
                 self.sessions.lost(job, node, turn)
-                self._voice.tell_client(job, job.subject.client, turn)
+                self._voice.send_to_client(job, job.subject.client, turn)
             case Gone(about=about):
                 self.sessions.lost(job, node, turn, about)
             case PartialSignatures():
-                self.sessions.psigs(job, letter, letter.body, turn)
+                self.sessions.psigs(job, message, message.body, turn)
             case Busy(retry_after_ms=retry_after_ms):
                 wait_ms = min(retry_after_ms, MAX_RETRY_MS) - REPEAT_MS
                 job.said_at_ms[(Kind.PROPOSE, node + NO_ID)] = turn.now.monotonic_ms + wait_ms
             case _:
-                raise BadLetter("letter-kind", f"the coordinator has no use for a {letter.header.kind.name}")
+                raise BadMessage(
+                    "letter-kind", f"the coordinator has no use for a {message.header.kind.name}"
+                )
 
-    def _tell_node(self, final: Final | None, letter: Letter, turn: Turn) -> None:
+    def _tell_node(self, final: Final | None, message: Message, turn: Turn) -> None:
         """A node that still speaks of an ended request has not heard how it ended."""
-        header = letter.header
+        header = message.header
         if final is not None and header.kind in {Kind.VERDICT, Kind.PARTIAL_SIGNATURES}:
-            turn.tell_of(header, Kind.FINAL, header.sender, final)
+            turn.send_about(header, Kind.FINAL, header.sender, final)
 
-    def _verdict(self, job: Job, letter: Letter, verdict: Verdict, turn: Turn) -> None:
+    def _verdict(self, job: Job, message: Message, verdict: Verdict, turn: Turn) -> None:
         charter = job.subject.wallet.charter
         # Stricter than its signers are: else one whose clock is behind ours would find fault with our order.
-        read_verdict(letter.signed, charter, job.subject.request_id, turn.now.wall_ms, skew_ms=CLOCK_SKEW_MS)
-        node = letter.header.sender
+        read_verdict(message.signed, charter, job.subject.request_id, turn.now.wall_ms, skew_ms=CLOCK_SKEW_MS)
+        node = message.header.sender
         if verdict.decision is Decision.APPROVE and verdict.spend_id != job.subject.spend_id:
-            raise BadLetter(
+            raise BadMessage(
                 "verdict-spend", "it approves another spend, and no node would take an order with it"
             )
         before = job.verdicts.get(node)
-        job.verdicts[node] = (verdict, letter.signed)
+        job.verdicts[node] = (verdict, message.signed)
         job.ask_again_at_ms.pop(node, None)
         if verdict.decision is Decision.WAIT and verdict.policy_digest == NO_ID:
             job.ask_again_at_ms[node] = turn.now.monotonic_ms + UNJUDGED_MS
@@ -251,7 +253,7 @@ class SigningDesk:
             self._judge_refusals(job, turn)
             job.untold = True
         if job.untold and verdict.decision is not Decision.APPROVE:  # approvals are told of together
-            self._voice.tell_client(job, job.subject.client, turn)
+            self._voice.send_to_client(job, job.subject.client, turn)
 
     def _judge_refusals(self, job: Job, turn: Turn) -> None:
         """Close the request once so many nodes refuse that no quorum is left."""
@@ -261,27 +263,29 @@ class SigningDesk:
         if job.state == State.OPEN and not job.subject.possible_without(gone):
             self.sessions.close(job, "refused", turn)
 
-    def _nonces(self, job: Job, letter: Letter, body: Nonces, turn: Turn) -> None:
-        node = letter.header.sender
+    def _nonces(self, job: Job, message: Message, body: Nonces, turn: Turn) -> None:
+        node = message.header.sender
         job.approved_at_ms.pop(node, None)
-        if letter.header.session_id != NO_ID:
-            raise BadLetter("nonces-used", "they name a session, so no node would take a new order with them")
+        if message.header.session_id != NO_ID:
+            raise BadMessage(
+                "nonces-used", "they name a session, so no node would take a new order with them"
+            )
         if len(body.pubnonces) != job.subject.nonce_count:
-            raise BadLetter("nonces-count", "not one nonce per signing task")
+            raise BadMessage("nonces-count", "not one nonce per signing task")
         if not job.subject.route.group.takes_nonces(body.pubnonces):
             if node not in job.culprits:
                 job.culprits[node] = "nonces-invalid"
-                turn.note(
-                    ComplaintKept(turn.now.wall_ms, node, "nonces-invalid", (letter.signed,)),
+                turn.store(
+                    ComplaintRecord(turn.now.wall_ms, node, "nonces-invalid", (message.signed,)),
                     job.subject.wallet.wallet_id,
                 )
-                self._voice.tell_client(job, job.subject.client, turn)
+                self._voice.send_to_client(job, job.subject.client, turn)
             return
         used = {s.pubnonces for session in job.sessions for s in session.signers}
         if body.pubnonces and body.pubnonces in used:
             return
         job.asked_at_ms.pop(node, None)
-        job.nonces[node] = (body, letter.signed)
+        job.nonces[node] = (body, message.signed)
         if node in job.arrivals:
             job.arrivals.remove(node)
         job.arrivals.append(node)
@@ -315,27 +319,25 @@ class SigningDesk:
                 silent = set(session.members) - set(session.psigs)
                 job.stalled.update(silent)
                 self.sessions.pass_over(job, session, silent, turn)
-                self._voice.tell_client(job, job.subject.client, turn)
+                self._voice.send_to_client(job, job.subject.client, turn)
             self._asking.go_on(job, turn)
             self._repeat(job, turn)
             self.sessions.advance(job, turn)
             if job.untold:
-                self._voice.tell_client(job, job.subject.client, turn)
+                self._voice.send_to_client(job, job.subject.client, turn)
 
     def _repeat(self, job: Job, turn: Turn) -> None:
         session = job.current
         for node in job.nodes:
             wanted = job.wants_verdict(node, turn.now)
             if wanted and self._presence.online(node, turn.now.monotonic_ms):  # else when it comes back
-                self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
             if session is not None and node in session.members and node not in session.psigs:
-                self._voice.say_again(
-                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
-                )
+                self._voice.resend(Kind.ORDER, node, session.order, job, turn, session_id=session.session_id)
 
     def _expire(self, job: Job, turn: Turn) -> None:
         self.sessions.close(job, "request-expired", turn)
-        self._voice.tell_client(job, job.subject.client, turn)
+        self._voice.send_to_client(job, job.subject.client, turn)
 
     def heard(self, node: bytes) -> None:
         """A node is there: if it was passed over for its silence, it may be asked again."""
@@ -350,4 +352,4 @@ class SigningDesk:
                 # Until it answers: it does not know what its earlier life said, so it takes nothing back.
                 job.ask_again_at_ms[node] = turn.now.monotonic_ms
                 self.sessions.lost(job, node, turn)
-                self._voice.say_again(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)

@@ -7,7 +7,7 @@ from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import (
     NO_ID,
     Final,
@@ -28,20 +28,20 @@ REPEAT_MS = 2_000
 """How long to wait before saying a thing again to a party that has not answered."""
 
 
-class Telling:
+class SigningReplies:
     """The coordinator's voice in signing."""
 
     def __init__(self, presence: Presence) -> None:
         self._presence = presence
 
-    def tell_client(self, job: Job, client: bytes, turn: Turn) -> None:
+    def send_to_client(self, job: Job, client: bytes, turn: Turn) -> None:
         """Say to the client how its request stands: the final transaction, or every node's newest verdict."""
         job.untold = False
         if job.final is not None:
-            turn.tell_of(job, Kind.FINAL, client, job.final)
+            turn.send_about(job, Kind.FINAL, client, job.final)
             return
         if job.state == State.COSIGNING:
-            turn.tell_of(job, Kind.PARTLY_SIGNED, client, PartlySigned(job.parts))
+            turn.send_about(job, Kind.PARTLY_SIGNED, client, PartlySigned(job.parts))
             return
         nodes = tuple(
             NodeStatus(
@@ -52,9 +52,9 @@ class Telling:
             )
             for member in job.subject.wallet.charter.members
         )
-        turn.tell_of(job, Kind.STATUS, client, Status(job.state_now(turn.now), job.codes, nodes))
+        turn.send_about(job, Kind.STATUS, client, Status(job.state_now(turn.now), job.codes, nodes))
 
-    def tell_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:
+    def send_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:
         """Say to the client how its request ended."""
         body: Final | Status
         if trace.final is not None:
@@ -65,17 +65,17 @@ class Telling:
                 for member in charter.members
             )
             kind, body = Kind.STATUS, Status(trace.state, trace.codes, nodes)
-        turn.tell_of(trace, kind, trace.client, body)
+        turn.send_about(trace, kind, trace.client, body)
 
     @staticmethod
-    def propose(letter: Letter, node: bytes, turn: Turn) -> None:
+    def propose(message: Message, node: bytes, turn: Turn) -> None:
         """Say to a node, for the first time, that a client asks this."""
-        header = letter.header
-        turn.tell_of(header, Kind.PROPOSE, node, Propose(letter.signed), life_ms=NONCE_LIFE_MS)
+        header = message.header
+        turn.send_about(header, Kind.PROPOSE, node, Propose(message.signed), life_ms=NONCE_LIFE_MS)
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Say to a client that its request is none."""
-        turn.tell_of(header, Kind.STATUS, header.sender, Status(Told.REJECTED, (code,), ()))
+        turn.send_about(header, Kind.STATUS, header.sender, Status(Told.REJECTED, (code,), ()))
 
     def reach(self, job: Job, node: bytes, now: Now) -> str:
         """How a node stands with a request, in one word."""
@@ -90,7 +90,7 @@ class Telling:
             return "version-mismatch"
         return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"
 
-    def say_again(
+    def resend(
         self,
         kind: Kind,
         node: bytes,
@@ -105,4 +105,4 @@ class Telling:
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
             return
         job.said_at_ms[(kind, node + session_id)] = turn.now.monotonic_ms
-        turn.tell_of(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)
+        turn.send_about(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)

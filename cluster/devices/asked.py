@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from cluster.machine.restoring import sense_made_of
 from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Request, SignedLetter, SignerPart
-from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, read
+from cluster.messages.kinds import Kind, Request, SignedMessage, SignerPart
+from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord, read
 from cluster.records.log import Body, Record
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, read_once
@@ -28,7 +28,7 @@ class Asked:
     """One request that this client made: its letter, and how it ended, if it has."""
 
     subject: Subject
-    request: SignedLetter
+    request: SignedMessage
     expires_at_ms: int
     closed: str = ""
     signed: Signed | None = None
@@ -37,11 +37,11 @@ class Asked:
     def apply(self, entry: Body) -> None:
         """Take a record about it into account: as it is written, and again when it is read."""
         match entry:
-            case CosigningKept(parts=parts):
+            case CosigningRecord(parts=parts):
                 self.parts = parts
-            case FinalKept():
+            case FinalRecord():
                 self.signed = Signed(entry.signatures, entry.signers)
-            case ClosedKept(code=code):
+            case ClosedRecord(code=code):
                 self.closed = code
             case _:
                 pass
@@ -69,16 +69,16 @@ def asked_before(
 def _take(record: Record, wallets: Mapping[bytes, Wallet], found: dict[bytes, Asked]) -> None:
     entry = read(record)
     match entry:
-        case RequestKept(request=request):
-            letter = open_inner(request, Kind.REQUEST)
-            assert isinstance(letter.body, Request)
+        case RequestRecord(request=request):
+            message = open_inner(request, Kind.REQUEST)
+            assert isinstance(message.body, Request)
             # One library: it was written down when one had read it, and what the second refuses must not lock the coin.
             try:
-                about = read_once(wallets[record.wallet_id], letter.body, letter.header.sender)
+                about = read_once(wallets[record.wallet_id], message.body, message.header.sender)
             except BadRequest:
                 return  # nor must what an earlier release read and this one refuses
-            found[about.request_id] = Asked(about, request, letter.header.expires_at_ms)
-        case CosigningKept() | FinalKept() | ClosedKept() if entry.request_id in found:
+            found[about.request_id] = Asked(about, request, message.header.expires_at_ms)
+        case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in found:
             found[entry.request_id].apply(entry)
         case _:
             pass

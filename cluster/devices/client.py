@@ -27,7 +27,7 @@ from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, encode, header_of
+from cluster.messages.codec import BadMessage, Message, encode, header_of
 from cluster.messages.drills import DrillFinal, DrillRequest
 from cluster.messages.kinds import (
     NO_ID,
@@ -41,7 +41,7 @@ from cluster.messages.kinds import (
     OpenList,
     PartlySigned,
     Request,
-    SignedLetter,
+    SignedMessage,
     Status,
     TrialRelay,
     WalletShown,
@@ -52,14 +52,14 @@ from cluster.messages.states import Told
 from cluster.messages.swaps import SwapsRelay
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
-    CharterKept,
-    ClosedKept,
-    CosigningKept,
-    FinalKept,
+    CharterRecord,
+    ClosedRecord,
+    CosigningRecord,
+    FinalRecord,
     KeygenFailed,
-    RequestKept,
+    RequestRecord,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.records.log import Body
 from cluster.requests.drills import DRILL_LIFE_MS, drill_id
@@ -105,11 +105,11 @@ class Client(Device):
         entropy: bytes,
         *,
         life_ms: int = REQUEST_LIFE_MS,
-        intent: SignedLetter | None = None,
+        intent: SignedMessage | None = None,
         leaf: str = "",
     ) -> tuple[bytes, Step]:
         """Ask for signatures; the request id (32 bytes) and what to say. Raises BadRequest when it makes no sense."""
-        subject = read_once(wallet, Request(psbt, note, NO_ID, intent, leaf), self._mouth.public)
+        subject = read_once(wallet, Request(psbt, note, NO_ID, intent, leaf), self._message_signer.public)
         return self.ask_for(subject, now, entropy, life_ms=life_ms)
 
     def ask_for(
@@ -120,7 +120,7 @@ class Client(Device):
         nonce = turn.random()
         subject = read.asked_with(nonce)
         intent = None if subject.intent is None else subject.intent.signed
-        outgoing = turn.tell(
+        outgoing = turn.send(
             Kind.REQUEST,
             self.coordinator,
             Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
@@ -128,9 +128,9 @@ class Client(Device):
             request_id=subject.request_id,
             life_ms=life_ms,
         )
-        letter = SignedLetter(outgoing.letter, outgoing.signature)
-        turn.note(RequestKept(now.wall_ms, letter), subject.wallet.wallet_id)
-        self.signing[subject.request_id] = SigningView(Asked(subject, letter, now.wall_ms + life_ms))
+        message = SignedMessage(outgoing.letter, outgoing.signature)
+        turn.store(RequestRecord(now.wall_ms, message), subject.wallet.wallet_id)
+        self.signing[subject.request_id] = SigningView(Asked(subject, message, now.wall_ms + life_ms))
         return subject.request_id, self._said(turn)
 
     def propose(
@@ -140,7 +140,7 @@ class Client(Device):
         turn = self._turn(now, entropy)
         exact = encode(charter)
         subject = digest(exact)
-        outgoing = turn.tell(
+        outgoing = turn.send(
             Kind.KEYGEN_REQUEST,
             self.coordinator,
             KeygenRequest(exact),
@@ -148,9 +148,9 @@ class Client(Device):
             request_id=subject,
             life_ms=life_ms,
         )
-        letter = SignedLetter(outgoing.letter, outgoing.signature)
-        turn.note(CharterKept(now.wall_ms, letter, exact), charter.wallet_id)
-        self.keygen[subject] = KeygenView(charter, letter)
+        message = SignedMessage(outgoing.letter, outgoing.signature)
+        turn.store(CharterRecord(now.wall_ms, message, exact), charter.wallet_id)
+        self.keygen[subject] = KeygenView(charter, message)
         return subject, self._said(turn)
 
     def cosign(self, request_id: bytes, said: Cosigned, now: Now, entropy: bytes) -> Step:
@@ -158,15 +158,15 @@ class Client(Device):
         turn = self._turn(now, entropy)
         wallet_id = self.signing[request_id].subject.wallet.wallet_id
         for coordinator in self._turning.all:
-            turn.tell(Kind.COSIGNED, coordinator, said, wallet_id=wallet_id, request_id=request_id)
+            turn.send(Kind.COSIGNED, coordinator, said, wallet_id=wallet_id, request_id=request_id)
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
         """Ask every node of a wallet to show that it signs; `copy` is what a copy of it comes to (`copy_digest`)."""
         turn = self._turn(now, entropy)
         body = DrillRequest(turn.random(), now.wall_ms, copy)
-        drill = drill_id(wallet.wallet_id, self._mouth.public, body)
-        said = turn.tell(
+        drill = drill_id(wallet.wallet_id, self._message_signer.public, body)
+        said = turn.send(
             Kind.DRILL_REQUEST,
             self.coordinator,
             body,
@@ -174,7 +174,7 @@ class Client(Device):
             request_id=drill,
             life_ms=DRILL_LIFE_MS,
         )
-        self.drills[drill] = DrillView(wallet, SignedLetter(said.letter, said.signature), drill, body)
+        self.drills[drill] = DrillView(wallet, SignedMessage(said.letter, said.signature), drill, body)
         return drill, self._said(turn)
 
     def try_out(self, read: Subject, now: Now, entropy: bytes) -> tuple[Trial, Step]:
@@ -182,7 +182,7 @@ class Client(Device):
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.asked_with(nonce)
-        turn.tell(
+        turn.send(
             Kind.TRIAL,
             self.coordinator,
             Request(subject.psbt, subject.note, nonce, None, subject.route.name),
@@ -218,11 +218,11 @@ class Client(Device):
         if subject in self.signing:
             view = self.signing[subject]
             code = view.state if view.fault is None else view.fault.code
-            turn.note(ClosedKept(now.wall_ms, subject, code), view.subject.wallet.wallet_id)
+            turn.store(ClosedRecord(now.wall_ms, subject, code), view.subject.wallet.wallet_id)
         else:
             plan = self.keygen[subject]
             code = next(iter(plan.codes), "keygen-failed")
-            turn.note(KeygenFailed(now.wall_ms, subject, NO_ID, code), plan.charter.wallet_id)
+            turn.store(KeygenFailed(now.wall_ms, subject, NO_ID, code), plan.charter.wallet_id)
         return self._said(turn)
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
@@ -236,7 +236,7 @@ class Client(Device):
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)
         match entry:
-            case CosigningKept() | FinalKept() | ClosedKept() if entry.request_id in self.signing:
+            case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in self.signing:
                 self.signing[entry.request_id].asked.apply(entry)
             case _:
                 pass
@@ -262,7 +262,7 @@ class Client(Device):
             self.search.ask(turn)
         if self._swaps is not None:
             self._swaps.ask(self._turning.all, turn)
-        unheard: list[SignedLetter] = []
+        unheard: list[SignedMessage] = []
         asked = []
         for request_id, view in self.signing.items():
             if _is_unheard(view, wall_ms):
@@ -277,68 +277,70 @@ class Client(Device):
         unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
         for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:  # a coordinator that answers is there
             self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
-        return [Outgoing(self.coordinator, letter.letter, letter.signature) for letter in unheard]
+        return [Outgoing(self.coordinator, message.letter, message.signature) for message in unheard]
 
-    def _handle(self, letter: Letter, turn: Turn) -> None:
-        request_id, sender = letter.header.request_id, letter.header.sender
+    def _handle(self, message: Message, turn: Turn) -> None:
+        request_id, sender = message.header.request_id, message.header.sender
         view, drill = self.signing.get(request_id), self.drills.get(request_id)
-        match letter.body:
+        match message.body:
             case Hello() as hello:
                 self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
             case OpenList() | WalletShown() | Status() if self.search and request_id == self.search.question:
-                self.search.hear(letter, turn)
+                self.search.receive(message, turn)
             case Status() | Busy() as said if sender != self.coordinator:
                 self._overhear(request_id, said)
             case Status() | PartlySigned() | Final() as said if view is not None:
                 if view.read_again():  # else, whatever became of it, it is not what this client meant
-                    self._hear(view, said, turn)
+                    self._receive(view, said, turn)
             case Status() as status if request_id in self.keygen:
-                self.keygen[request_id].hear(status)
+                self.keygen[request_id].receive(status)
             case Status(state=Told.REJECTED) | DrillFinal() as said if drill is not None:
-                self._hear_drill(drill, said, sender, turn)
+                self._receive_drill(drill, said, sender, turn)
             case Status() as status:
-                self._hear_cluster(status)
+                self._receive_cluster(status)
             case KeygenFinal() as final if request_id in self.keygen:
-                self._hear_wallet(self.keygen[request_id], final, turn)
+                self._receive_wallet(self.keygen[request_id], final, turn)
             case TrialRelay() as relay if request_id in self.trials:
-                self.trials[request_id].hear(relay, self.roster.cluster_id)
+                self.trials[request_id].receive(relay, self.roster.cluster_id)
             case SwapsRelay() if self._swaps is not None:
-                self._swaps.hear(letter, turn)
+                self._swaps.receive(message, turn)
             case BundleTold() as told:
-                self.courier.hear(letter, told)
+                self.courier.receive(message, told)
             case Busy():
                 self.trouble = "the coordinator is busy; the request is repeated"
             case _:
-                raise BadLetter("letter-kind", f"a client has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"a client has no use for a {message.header.kind.name}")
 
-    def _hear(self, view: SigningView, said: Status | PartlySigned | Final, turn: Turn) -> None:
+    def _receive(self, view: SigningView, said: Status | PartlySigned | Final, turn: Turn) -> None:
         """What a coordinator says of a request; what its nodes signed is proven, and remembered once."""
         subject, at_ms = view.subject, turn.now.wall_ms
         match said:
             case Status():
-                self._hear_state(view, said, turn.now)
+                self._receive_state(view, said, turn.now)
             case PartlySigned():
-                view.hear_parts(said.parts)
+                view.receive_parts(said.parts)
                 if view.final is None and not view.asked.parts:
-                    turn.note(CosigningKept(at_ms, subject.request_id, view.parts), subject.wallet.wallet_id)
+                    turn.store(
+                        CosigningRecord(at_ms, subject.request_id, view.parts), subject.wallet.wallet_id
+                    )
             case Final():
-                view.hear_final(said)
+                view.receive_final(said)
                 if view.signed is None:
                     signed = (said.signatures, said.signers, said.transaction)
-                    kept = FinalKept(at_ms, subject.request_id, *signed, *subject.next_indexes)
-                    turn.note(kept, subject.wallet.wallet_id)
+                    kept = FinalRecord(at_ms, subject.request_id, *signed, *subject.next_indexes)
+                    turn.store(kept, subject.wallet.wallet_id)
 
-    def _hear_wallet(self, plan: KeygenView, final: KeygenFinal, turn: Turn) -> None:
-        plan.hear_final(final, self.book.known)
+    def _receive_wallet(self, plan: KeygenView, final: KeygenFinal, turn: Turn) -> None:
+        plan.receive_final(final, self.book.known)
         exact, wallet_id, at_ms = encode(plan.charter), plan.charter.wallet_id, turn.now.wall_ms
         if self.book.proposed[digest(exact)].wallet is None:
-            turn.note(WalletKept(at_ms, exact, final.recovery_data), wallet_id)
-            turn.note(WalletComplete(at_ms, final.acks), wallet_id)
+            turn.store(WalletRecord(at_ms, exact, final.recovery_data), wallet_id)
+            turn.store(WalletComplete(at_ms, final.acks), wallet_id)
 
-    def _hear_drill(self, drill: DrillView, said: Status | DrillFinal, sender: bytes, turn: Turn) -> None:
+    def _receive_drill(self, drill: DrillView, said: Status | DrillFinal, sender: bytes, turn: Turn) -> None:
         if isinstance(said, DrillFinal):
-            drill.hear(said, self.roster.cluster_id)
+            drill.receive(said, self.roster.cluster_id)
         if not drill.over and self._drill_ends(drill, sender):
             self._end_drill(drill, said, turn)
 
@@ -349,18 +351,18 @@ class Client(Device):
         drill.over = True
         if drill.whole:
             kept = DrillPassed(turn.now.wall_ms, drill.drill_id, tuple(sorted(drill.proven)))
-            turn.note(kept, drill.wallet.wallet_id)
+            turn.store(kept, drill.wallet.wallet_id)
 
     def _overhear(self, request_id: bytes, said: Status | Busy) -> None:
         """How things stand is the word of the one that is asked; of another, only that it carries a request still."""
         if request_id in self.signing and isinstance(said, Status) and said.state not in ENDED:
             self.signing[request_id].given_up_by.clear()
 
-    def _hear_state(self, view: SigningView, status: Status, now: Now) -> None:
+    def _receive_state(self, view: SigningView, status: Status, now: Now) -> None:
         """How a coordinator says that a request stands; that nothing comes of it, all must say, or nodes sign it."""
         try:
-            view.hear(status, now.wall_ms)
-        except BadLetter:
+            view.receive(status, now.wall_ms)
+        except BadMessage:
             view.ask_another()  # nothing of it counts
             self._turning.doubt(self.coordinator)
             raise
@@ -382,7 +384,7 @@ class Client(Device):
         self._turning.doubt(self.coordinator)
         return False
 
-    def _hear_cluster(self, status: Status) -> None:
+    def _receive_cluster(self, status: Status) -> None:
         """Who is there: the coordinator's word, and with it each node's own."""
         for node in status.nodes:
             beat = None if node.beat is None else read_beat(node.beat, node.node, self.roster.cluster_id)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import Asked
-from cluster.machine.turn import LETTER_LIFE_MS
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.machine.turn import MESSAGE_LIFE_MS
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.drills import DrillFinal, DrillNonces, DrillRequest
 from cluster.messages.kinds import (
     PROTOCOL_VERSION,
@@ -20,7 +20,7 @@ from cluster.messages.kinds import (
     Hello,
     KeygenFinal,
     Kind,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
     Status,
     Verdict,
@@ -47,7 +47,7 @@ class NodeView:
 
     reach: str
     verdict: Verdict | None = None
-    signed: SignedLetter | None = None
+    signed: SignedMessage | None = None
     beat: Heartbeat | None = None
 
     @property
@@ -58,7 +58,7 @@ class NodeView:
     def clock_off_ms(self, wall_ms: int) -> int:
         """How far its clock is ahead of this one, where it speaks and no letter of it can count; else 0."""
         off_ms = 0 if self.beat is None or self.reach != "online" else self.beat.clock_ms - wall_ms
-        return off_ms if abs(off_ms) > LETTER_LIFE_MS else 0
+        return off_ms if abs(off_ms) > MESSAGE_LIFE_MS else 0
 
 
 @dataclass(slots=True)
@@ -84,7 +84,7 @@ class SigningView:
         return self.asked.subject
 
     @property
-    def request(self) -> SignedLetter:
+    def request(self) -> SignedMessage:
         """The letter that asked."""
         return self.asked.request
 
@@ -103,12 +103,12 @@ class SigningView:
                 self.state, self.codes, self.fault = Told.CLOSED, (bad.code,), bad
         return self.fault is None
 
-    def hear(self, status: Status, wall_ms: int) -> None:
+    def receive(self, status: Status, wall_ms: int) -> None:
         """How the coordinator says that it stands; what is signed stays so."""
         if self.final is not None:
             return
         self.state, self.codes = status.state, status.codes
-        hear_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
+        receive_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
 
     @property
     def open(self) -> bool:
@@ -143,7 +143,7 @@ class SigningView:
     def _possible_without(self, nodes: set[bytes]) -> bool:
         return self.subject.possible_without(self.subject.wallet.charter.participants(nodes))
 
-    def hear_parts(self, parts: tuple[SignerPart, ...]) -> None:
+    def receive_parts(self, parts: tuple[SignerPart, ...]) -> None:
         """The nodes' part of the signatures: believed only when each is valid for this very request.
 
         The first stays: the last signer committed to nonces once, and two files of them would take its key.
@@ -153,17 +153,17 @@ class SigningView:
         try:
             check_parts(self.subject, parts)
         except (Blame, BadRequest, ValueError) as bad:
-            raise BadLetter("parts-invalid", str(bad)) from None
+            raise BadMessage("parts-invalid", str(bad)) from None
         self.state, self.parts = Told.COSIGNING, self.asked.parts or parts
 
-    def hear_final(self, final: Final) -> None:
+    def receive_final(self, final: Final) -> None:
         """The signatures: believed only when they finish this very request, into this very transaction."""
         try:
             transaction = self.subject.finalise(Signed(final.signatures, final.signers))
         except BadRequest as bad:
-            raise BadLetter("final-invalid", str(bad)) from None
+            raise BadMessage("final-invalid", str(bad)) from None
         if transaction != final.transaction:
-            raise BadLetter("final-invalid", "the transaction is not what these signatures finish")
+            raise BadMessage("final-invalid", "the transaction is not what these signatures finish")
         self.final = SignedTransaction(transaction, self.subject.spend.txid)
         self.state = Told.FINAL
 
@@ -173,28 +173,28 @@ class KeygenView:
     """One proposed wallet as far as the client knows."""
 
     charter: Charter
-    request: SignedLetter
+    request: SignedMessage
     state: str = Told.UNSENT
     codes: tuple[str, ...] = ()
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     wallet: Wallet | None = None
     acks: tuple[bytes, ...] = ()
 
-    def hear(self, status: Status) -> None:
+    def receive(self, status: Status) -> None:
         """How the coordinator says that it stands; a wallet that is here stays so."""
         if self.wallet is not None:
             return
         self.state, self.codes = status.state, status.codes
         self.nodes = {node.node: NodeView(node.reach) for node in status.nodes}
 
-    def hear_final(self, final: KeygenFinal, known: Known) -> None:
+    def receive_final(self, final: KeygenFinal, known: Known) -> None:
         """The wallet: believed with recovery data that fits the charter, and every member's acknowledgement."""
         try:
             wallet = read_wallet(self.charter, final.recovery_data, known)
         except KeygenTrouble as trouble:
-            raise BadLetter(trouble.code, "the recovery data does not fit the charter") from None
+            raise BadMessage(trouble.code, "the recovery data does not fit the charter") from None
         if not wallet.acknowledged(final.acks):
-            raise BadLetter("keygen-acks", "an acknowledgement is missing")
+            raise BadMessage("keygen-acks", "an acknowledgement is missing")
         self.state, self.codes, self.acks = Told.COMPLETE, (), final.acks
         self.wallet = wallet.with_acks()
 
@@ -209,32 +209,32 @@ class ClusterView:
 
 
 def check_versions(hello: Hello) -> None:
-    """BadLetter, with both versions named, for a coordinator that speaks others than this program."""
+    """BadMessage, with both versions named, for a coordinator that speaks others than this program."""
     if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:
-        raise BadLetter(
+        raise BadMessage(
             "version-mismatch",
             f"the coordinator speaks protocol {hello.protocol}, {', '.join(hello.schemes)}; "
             f"this program {PROTOCOL_VERSION}, {', '.join(SCHEMES)}",
         )
 
 
-def hear_nodes(
+def receive_nodes(
     nodes: dict[bytes, NodeView], status: Status, charter: Charter, request_id: bytes, wall_ms: int
 ) -> None:
-    """Take what a status says of each node: a verdict only with that node's signature. BadLetter for any other."""
+    """Take what a status says of each node: a verdict only with that node's signature. BadMessage for any other."""
     for node in status.nodes:
         if charter.participant(node.node) is None:
-            raise BadLetter("status-stranger", "a status about somebody who is no member")
+            raise BadMessage("status-stranger", "a status about somebody who is no member")
         shown = nodes.setdefault(node.node, NodeView(node.reach))
         shown.reach = node.reach
         shown.beat = None if node.beat is None else read_beat(node.beat, node.node, charter.cluster_id)
         if node.verdict is None or node.verdict == shown.signed:
             continue  # nothing said, or what was checked before
-        letter = read_verdict(node.verdict, charter, request_id, wall_ms)
-        if letter.header.sender != node.node:
-            raise BadLetter("status-verdict", "a verdict under another node's name")
-        assert isinstance(letter.body, Verdict)
-        shown.verdict, shown.signed = letter.body, node.verdict
+        message = read_verdict(node.verdict, charter, request_id, wall_ms)
+        if message.header.sender != node.node:
+            raise BadMessage("status-verdict", "a verdict under another node's name")
+        assert isinstance(message.body, Verdict)
+        shown.verdict, shown.signed = message.body, node.verdict
 
 
 @dataclass(slots=True)
@@ -245,7 +245,7 @@ class DrillView:
     """
 
     wallet: Wallet
-    request: SignedLetter
+    request: SignedMessage
     drill_id: bytes
     body: DrillRequest
     over: bool = False
@@ -273,21 +273,21 @@ class DrillView:
         else:
             self.rejected = code
 
-    def hear(self, final: DrillFinal, cluster_id: bytes) -> None:
-        """How the coordinator says that it went; BadLetter for what proves nothing."""
+    def receive(self, final: DrillFinal, cluster_id: bytes) -> None:
+        """How the coordinator says that it went; BadMessage for what proves nothing."""
         for answer in final.answers:
             self._answer(open_inner(answer, Kind.DRILL_NONCES), cluster_id)
         found = proven(self.wallet, self.drill_id, final.rounds)
         if found != frozenset().union(*(done.participants for done in final.rounds)):
-            raise BadLetter("drill-invalid", "a signature that is none of this drill")
+            raise BadMessage("drill-invalid", "a signature that is none of this drill")
         self.proven |= found
 
-    def _answer(self, letter: Letter, cluster_id: bytes) -> None:
-        header, body = letter.header, letter.body
+    def _answer(self, message: Message, cluster_id: bytes) -> None:
+        header, body = message.header, message.body
         assert isinstance(body, DrillNonces)
         about = (header.cluster_id, header.wallet_id, header.request_id)
         if about != (cluster_id, self.wallet.wallet_id, self.drill_id):
-            raise BadLetter("drill-answer", "an answer about another drill")
+            raise BadMessage("drill-answer", "an answer about another drill")
         if self.wallet.charter.participant(header.sender) is None:
-            raise BadLetter("drill-answer", "an answer of somebody who is no member")
+            raise BadMessage("drill-answer", "an answer of somebody who is no member")
         self.said[header.sender] = body.code

@@ -17,7 +17,7 @@ from cluster.errors import one_line
 from cluster.machine.clocks_apart import Apart, OtherClocks, apart
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Ear, Identity, Letter, Mouth, open_letter
+from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
 from cluster.records.log import Body, Head
 from cluster.roster.roster import Roster
@@ -49,8 +49,10 @@ class Device(ABC):
         self._clocks = OtherClocks()
         self._roster_digest = enrolled["roster_digest"]
         self._turning = Turning(enrolled["coordinators"])
-        self._mouth = Mouth(enrolled["identity"], self.roster.cluster_id, enrolled["boot_id"])
-        self._ear = Ear.of(self.roster.cluster_id, self._mouth.public)
+        self._message_signer = MessageSigner(
+            enrolled["identity"], self.roster.cluster_id, enrolled["boot_id"]
+        )
+        self._verifier = MessageVerifier.of(self.roster.cluster_id, self._message_signer.public)
         self._said_at_ms: int | None = None
 
     @property
@@ -64,19 +66,19 @@ class Device(ABC):
         self._greet(turn)
         return self._end(turn)
 
-    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """A letter arrived; one that proves nothing changes nothing, and `trouble` says what was wrong with it."""
         turn = self._turn(now, entropy)
         try:
             if sender not in self._turning.all:
-                raise BadLetter("letter-stranger", "a device listens only to its coordinators")
-            opened = open_letter(letter, signature, sender)
+                raise BadMessage("letter-stranger", "a device listens only to its coordinators")
+            opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
-                self._clocks.hear(sender, opened.body.clock_ms, now)
-            self._ear.check(opened.header, now.wall_ms)
+                self._clocks.receive(sender, opened.body.clock_ms, now)
+            self._verifier.check(opened.header, now.wall_ms)
             self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
-        except BadLetter as bad:
+        except BadMessage as bad:
             self.trouble = one_line(str(bad))
             if bad.code in self.FALSEHOODS:
                 self._turning.doubt(sender)
@@ -101,8 +103,8 @@ class Device(ABC):
         """Let a record that is being written change what outlives a restart; nothing else changes it."""
 
     @abstractmethod
-    def _handle(self, letter: Letter, turn: Turn) -> None:
-        """Take a coordinator's letter into account; BadLetter when it proves nothing."""
+    def _handle(self, message: Message, turn: Turn) -> None:
+        """Take a coordinator's letter into account; BadMessage when it proves nothing."""
 
     @abstractmethod
     def _repeat(self, turn: Turn) -> Iterable[Outgoing]:
@@ -119,11 +121,11 @@ class Device(ABC):
     # Shared.
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
-        return Turn(now, entropy, Head(), self._mouth, apply=self._apply)
+        return Turn(now, entropy, Head(), self._message_signer, apply=self._apply)
 
     def _greet(self, turn: Turn) -> None:
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, turn.now.wall_ms, ())
-        turn.tell(Kind.HELLO, self.coordinator, hello)
+        turn.send(Kind.HELLO, self.coordinator, hello)
 
     def _turn_away(self, turn: Turn) -> None:
         self._greet(turn)
@@ -144,12 +146,12 @@ class Device(ABC):
             self._said_at_ms = now_ms
             again = tuple(self._repeat(turn))
         step = turn.step(now_ms + REPEAT_MS)
-        return replace(step, say=(*step.say, *again))
+        return replace(step, send=(*step.send, *again))
 
     @staticmethod
     def _query(
         want: str, turn: Turn, coordinator: bytes, *, wallet_id: bytes = NO_ID, request_id: bytes = NO_ID
     ) -> None:
-        turn.tell(
+        turn.send(
             Kind.STATUS_QUERY, coordinator, StatusQuery(want), wallet_id=wallet_id, request_id=request_id
         )

@@ -20,8 +20,8 @@ from cluster.devices.person_requests import RequestView
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import (
-    BadLetter,
-    Letter,
+    BadMessage,
+    Message,
     decode,
     encode,
     open_inner,
@@ -38,12 +38,12 @@ from cluster.messages.kinds import (
     PersonSays,
     PolicyRelay,
     Propose,
-    SignedLetter,
+    SignedMessage,
     Status,
     WalletShown,
 )
 from cluster.messages.states import Told
-from cluster.records.journal import PersonSaidKept, RequestKept, WalletComplete, WalletKept
+from cluster.records.journal import PersonSaidRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.requests.bad_request import BadRequest
@@ -77,8 +77,10 @@ class Person(Device):
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
         self._ahead_ms: dict[bytes, int] = {}
-        self.changes = ChangesSeen(self.roster, self._mouth.public, self._turning, read_texts, book.answers)
-        self.freezes = FreezesSaid(self.roster, self._mouth.public, self._turning)
+        self.changes = ChangesSeen(
+            self.roster, self._message_signer.public, self._turning, read_texts, book.answers
+        )
+        self.freezes = FreezesSaid(self.roster, self._message_signer.public, self._turning)
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Ask anew what is open, and from here on read only these requests of it; None for all."""
@@ -103,7 +105,7 @@ class Person(Device):
         if until_ms <= said_at_ms:
             raise ValueError("the request has expired")
         body = PersonSays(spend_id, yes, said_at_ms)
-        signed = self._mouth.say(
+        signed = self._message_signer.send(
             Kind.PERSON_SAYS,
             self.coordinator,
             body,
@@ -114,8 +116,8 @@ class Person(Device):
         view.says(signed, body, len(self._turning.all))
         if yes and spend_id not in self.book.approved:
             # Whole, so that a spend of the same coins can be shown as one that replaces it.
-            turn.note(RequestKept(now.wall_ms, view.letter.signed), wallet_id)
-        turn.note(PersonSaidKept(now.wall_ms, signed, 0), wallet_id)
+            turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
+        turn.store(PersonSaidRecord(now.wall_ms, signed, 0), wallet_id)
         self._said_at_ms = None
         return self._end(turn)
 
@@ -201,39 +203,39 @@ class Person(Device):
             and (self.wanted is None or entry.request_id in self.wanted)
         ]
 
-    def _handle(self, letter: Letter, turn: Turn) -> None:
-        request_id, sender = letter.header.request_id, letter.header.sender
-        match letter.body:
+    def _handle(self, message: Message, turn: Turn) -> None:
+        request_id, sender = message.header.request_id, message.header.sender
+        match message.body:
             case Hello() as hello:
                 ahead_ms = turn.now.wall_ms - hello.clock_ms
                 self._ahead_ms[sender] = ahead_ms if abs(ahead_ms) > CLOCK_SKEW_MS else 0
                 check_versions(hello)
             case Status() as status if request_id in self.views:
-                about = (self._mouth.public, self.roster.cluster_id)
-                self.views[request_id].hear(status, sender, turn.now.wall_ms, *about)
+                about = (self._message_signer.public, self.roster.cluster_id)
+                self.views[request_id].receive(status, sender, turn.now.wall_ms, *about)
             case FreezeRelay() as relay:
-                self.freezes.hear(relay)
+                self.freezes.receive(relay)
             case PolicyRelay() as relay:
-                self.changes.hear(relay, turn.now.wall_ms)
+                self.changes.receive(relay, turn.now.wall_ms)
             case _ if sender != self.coordinator:
                 pass  # what there is to be read is the word of the one that is looked at
             case OpenList() as found:
                 self.listed, self._named, self.has_listed = found.requests, found.wallets, True
             case WalletShown() as shown:
-                self._wallet(letter.header.wallet_id, shown, turn)
+                self._wallet(message.header.wallet_id, shown, turn)
             case Propose(request=request):
                 self._request(request_id, request)
             case ChangeList() as found:
-                self.changes.hear_list(found)
+                self.changes.receive_list(found)
             case Status(state=Told.REJECTED, codes=codes) if self.changes.asked_for(request_id):
-                self.changes.hear_unknown(request_id, next(iter(codes), "rejected"))
+                self.changes.receive_unknown(request_id, next(iter(codes), "rejected"))
             case Status() as status:
                 if status.state == Told.REJECTED and request_id in {e.request_id for e in self.listed or ()}:
                     self.unread[request_id] = next(iter(status.codes), "rejected")
             case Busy():
                 self.trouble = "the coordinator is busy; what was asked is repeated"
             case _:
-                raise BadLetter("letter-kind", f"a person has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"a person has no use for a {message.header.kind.name}")
         self._fetch(turn)
         self.changes.ask(turn)
 
@@ -252,11 +254,11 @@ class Person(Device):
             if wallet.wallet_id != wallet_id or not wallet.acknowledged(shown.acks):
                 raise self._unreadable(wallet_id, "wallet-acks")
             at_ms = turn.now.wall_ms
-            turn.note(WalletKept(at_ms, shown.charter, shown.recovery_data), wallet_id)
-            turn.note(WalletComplete(at_ms, shown.acks), wallet_id)
+            turn.store(WalletRecord(at_ms, shown.charter, shown.recovery_data), wallet_id)
+            turn.store(WalletComplete(at_ms, shown.acks), wallet_id)
             known = self.book.wallets[wallet_id]
         elif encode(known.charter) != shown.charter:
-            raise BadLetter("wallet-changed", "another charter under the id of a wallet that is known here")
+            raise BadMessage("wallet-changed", "another charter under the id of a wallet that is known here")
         used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
         self.wallets[wallet_id] = known.having_used(*used)
 
@@ -264,16 +266,16 @@ class Person(Device):
         """Those of the wallets that its leaves name which may still be shown."""
         return {one for one in charter.named_wallets if one in self._named and one not in self.unread}
 
-    def _unreadable(self, what: bytes, code: str) -> BadLetter:
+    def _unreadable(self, what: bytes, code: str) -> BadMessage:
         self.unread[what] = code
-        return BadLetter(code, "it proves nothing, and is left out")
+        return BadMessage(code, "it proves nothing, and is left out")
 
-    def _request(self, request_id: bytes, request: SignedLetter) -> None:
+    def _request(self, request_id: bytes, request: SignedMessage) -> None:
         """A client's own letter, read as a node reads it."""
         inner = open_inner(request, Kind.REQUEST)
         header = inner.header
         if header.request_id != request_id:
-            raise BadLetter("request-id", "it is not the request that was asked for")
+            raise BadMessage("request-id", "it is not the request that was asked for")
         # A node may ask for a rescue; that it is one, each node looks into itself.
         asks = self.roster.role_of(header.sender) in {"client", "node"}
         if not asks or header.cluster_id != self.roster.cluster_id:

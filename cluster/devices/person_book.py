@@ -9,7 +9,7 @@ from cluster.machine.restoring import sense_made_of
 from cluster.messages.codec import decode, open_inner
 from cluster.messages.kinds import Kind, PersonSays
 from cluster.records.changes import ChangeAnswered
-from cluster.records.journal import PersonSaidKept, WalletKept, read
+from cluster.records.journal import PersonSaidRecord, WalletRecord, read
 from cluster.records.log import Body, Record
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
@@ -43,11 +43,11 @@ class PersonBook:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take one record into account."""
         match entry:
-            case WalletKept():
+            case WalletRecord():
                 charter = decode(entry.charter, Charter)
                 wallet = read_wallet(charter, entry.recovery_data, known_keys(self.wallets))
                 self.wallets[wallet_id] = wallet.with_acks()
-            case PersonSaidKept(word=word):
+            case PersonSaidRecord(word=word):
                 body = open_inner(word, Kind.PERSON_SAYS).body
                 assert isinstance(body, PersonSays)
                 self.said_ms[body.spend_id] = max(self.said_ms.get(body.spend_id, 0), body.said_at_ms)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from cluster.devices.device import REPEAT_MS
 from cluster.devices.failover import Turning
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     ChangeList,
     Kind,
@@ -32,7 +32,7 @@ from cluster.requests.policy_changes import (
     ReadTexts,
     Terms,
     in_words,
-    may_say,
+    may_send,
     read_change,
     terms_of,
 )
@@ -113,8 +113,8 @@ class ChangesSeen:
         """What this person may still say to it: `consent`, `cancel`, or nothing."""
         if view.ended or view.answered is False:
             return []
-        yes = view.answered is None and may_say(view.reading.rule, self._roster, self._me, True)
-        return ["consent"] * yes + ["cancel"] * may_say(view.reading.rule, self._roster, self._me, False)
+        yes = view.answered is None and may_send(view.reading.rule, self._roster, self._me, True)
+        return ["consent"] * yes + ["cancel"] * may_send(view.reading.rule, self._roster, self._me, False)
 
     def says(self, change_id: bytes, yes: bool, turn: Turn) -> None:
         """Agree to a change that was read here, or cancel it; ValueError when it is not theirs to say, or too late.
@@ -124,20 +124,20 @@ class ChangesSeen:
         view = self.views[change_id]
         if view.ended or (yes and view.answered is False):
             raise ValueError(f"the change is {view.state}: there is nothing left to answer")
-        if not may_say(view.reading.rule, self._roster, self._me, yes):
+        if not may_send(view.reading.rule, self._roster, self._me, yes):
             raise ValueError("the policy in force there gives you no say in this")
         if view.answered != yes:
-            turn.note(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
+            turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
         view.answered = yes
         self._receipts.discard((view.terms.node, change_id))
         view.kept = False
-        self._say(view, turn)
+        self._send(view, turn)
 
-    def _say(self, view: ChangeView, turn: Turn) -> None:
+    def _send(self, view: ChangeView, turn: Turn) -> None:
         assert view.answered is not None
         self._saying[view.terms.id] = turn.now.monotonic_ms
         for coordinator in self._turning.all:
-            turn.tell(
+            turn.send(
                 Kind.POLICY_CONSENT,
                 coordinator,
                 PolicyConsent(view.terms.node, view.terms.id, view.answered),
@@ -165,16 +165,16 @@ class ChangesSeen:
         for change_id, said_ms in self._saying.items():
             view = self.views[change_id]
             if not view.heard and now_ms - said_ms >= REPEAT_MS:
-                self._say(view, turn)
+                self._send(view, turn)
                 for coordinator in self._turning.all:
                     self._query(change_id, coordinator, turn)
 
     @staticmethod
     def _query(change_id: bytes, coordinator: bytes, turn: Turn) -> None:
         if change_id:
-            turn.tell(Kind.STATUS_QUERY, coordinator, StatusQuery("change"), request_id=change_id)
+            turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("change"), request_id=change_id)
         else:
-            turn.tell(Kind.STATUS_QUERY, coordinator, StatusQuery("changes"))
+            turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("changes"))
 
     def _missing(self) -> list[OpenChange]:
         return [
@@ -187,7 +187,7 @@ class ChangesSeen:
 
     # What the coordinator brings.
 
-    def hear_list(self, found: ChangeList) -> None:
+    def receive_list(self, found: ChangeList) -> None:
         """Which changes the coordinator says there are; of each node only so many, as each costs time to read."""
         of_node: dict[bytes, dict[bytes, OpenChange]] = {node.identity: {} for node in self._roster.nodes}
         for one in found.changes:
@@ -201,59 +201,61 @@ class ChangesSeen:
         """Whether this is a change that was listed."""
         return any(entry.change_id == change_id for entry in self.listed or ())
 
-    def hear_unknown(self, change_id: bytes, code: str) -> None:
+    def receive_unknown(self, change_id: bytes, code: str) -> None:
         """The coordinator says that it has a change no more; what was read stays."""
         if change_id not in self.views:
             self.unread[change_id] = code
 
-    def hear(self, relay: PolicyRelay, now_ms: int) -> None:
-        """A letter of the node that changes, as it was signed; BadLetter for any other. `now_ms` is the wall clock."""
-        letter = open_carried(relay, _CARRIED, "that a person hears of policies")
-        check_cluster(letter, self._roster)
-        match letter.body:
+    def receive(self, relay: PolicyRelay, now_ms: int) -> None:
+        """A letter of the node that changes, as it was signed; BadMessage for any other. `now_ms` is the wall clock."""
+        message = open_carried(relay, _CARRIED, "that a person hears of policies")
+        check_cluster(message, self._roster)
+        match message.body:
             case PolicyChange():
-                self._hear_change(letter, now_ms)
+                self._receive_change(message, now_ms)
             case PolicyEnded() as ended:
-                self._ends.setdefault(self._place(letter, ended.change_id), ended)
+                self._ends.setdefault(self._place(message, ended.change_id), ended)
                 self._stand(ended.change_id)
             case PolicyReceipt() as receipt:
-                place = self._place(letter, receipt.change_id)
+                place = self._place(message, receipt.change_id)
                 if receipt.person != self._me:
-                    raise BadLetter("change-receipt", "a receipt for somebody else")
+                    raise BadMessage("change-receipt", "a receipt for somebody else")
                 self._receipts.add(place)
                 self._stand(receipt.change_id)
             case _:
                 raise AssertionError("the kinds are those above")
 
-    def _hear_change(self, letter: Letter, now_ms: int) -> None:
+    def _receive_change(self, message: Message, now_ms: int) -> None:
         """An announcement that was asked for; reading it costs time, so each is read once."""
-        terms = terms_of(letter)
-        assert isinstance(letter.body, PolicyChange)
+        terms = terms_of(message)
+        assert isinstance(message.body, PolicyChange)
         if self._roster.node(terms.node) is None:
-            raise BadLetter("change-stranger", "only a node announces a change of its policy")
+            raise BadMessage("change-stranger", "only a node announces a change of its policy")
         known = self.views.get(terms.id)
         if known is not None:
-            known.change, known.until_ms = letter.body, max(known.until_ms, letter.header.expires_at_ms)
+            known.change, known.until_ms = message.body, max(known.until_ms, message.header.expires_at_ms)
             return
         if (terms.id, terms.node) not in {(one.change_id, one.node) for one in self._missing()}:
-            raise BadLetter("change-id", "it is not the change that was asked for")
+            raise BadMessage("change-id", "it is not the change that was asked for")
         try:
-            if letter.header.expires_at_ms < now_ms:
-                raise BadLetter("change-expired", "its node announces it no more; or compare the clocks")
-            reading = self._readings.get(terms.id) or read_change(letter.body, self._read)
-        except BadLetter as bad:
+            if message.header.expires_at_ms < now_ms:
+                raise BadMessage("change-expired", "its node announces it no more; or compare the clocks")
+            reading = self._readings.get(terms.id) or read_change(message.body, self._read)
+        except BadMessage as bad:
             self.unread[terms.id] = bad.code
             raise
         self._readings[terms.id] = reading
         answered = self._answers.get(terms.id)
-        self.views[terms.id] = ChangeView(terms, letter.body, reading, letter.header.expires_at_ms, answered)
+        self.views[terms.id] = ChangeView(
+            terms, message.body, reading, message.header.expires_at_ms, answered
+        )
         self._stand(terms.id)
 
-    def _place(self, letter: Letter, change_id: bytes) -> tuple[bytes, bytes]:
+    def _place(self, message: Message, change_id: bytes) -> tuple[bytes, bytes]:
         """What a node's word on a listed change of its own is kept under; it may come before the announcement."""
-        place = (letter.header.sender, change_id)
+        place = (message.header.sender, change_id)
         if place not in {(one.node, one.change_id) for one in self.listed or ()}:
-            raise BadLetter("change-node", "it is about no change of this node's that was asked for")
+            raise BadMessage("change-node", "it is about no change of this node's that was asked for")
         return place
 
     def _stand(self, change_id: bytes) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from cluster.devices.failover import Turning
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.codec import BadMessage, open_inner
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
 from cluster.messages.kinds import Kind
 from cluster.roster.roster import Roster
@@ -65,21 +65,21 @@ class FreezesSaid:
             if not view.answered:
                 self._tell(view, turn)
 
-    def hear(self, relay: FreezeRelay) -> None:
-        """A node's receipt; BadLetter for anything that is none for a freeze of this person's."""
-        letter = open_inner(relay.letter, Kind.FREEZE_RECEIPT)
-        body, header = letter.body, letter.header
+    def receive(self, relay: FreezeRelay) -> None:
+        """A node's receipt; BadMessage for anything that is none for a freeze of this person's."""
+        message = open_inner(relay.letter, Kind.FREEZE_RECEIPT)
+        body, header = message.body, message.header
         view = self.views.get(header.wallet_id)
         assert isinstance(body, FreezeReceipt)
         if view is None or header.cluster_id != self._roster.cluster_id:
-            raise BadLetter("freeze-receipt", "a receipt for a freeze that was not said here")
+            raise BadMessage("freeze-receipt", "a receipt for a freeze that was not said here")
         is_mine = (body.issuer, body.freeze_id) == (self._me, view.said.freeze_id)
         if not is_mine or view.wallet.charter.participant(header.sender) is None:
-            raise BadLetter("freeze-receipt", "a receipt that is not a member's for this freeze")
+            raise BadMessage("freeze-receipt", "a receipt that is not a member's for this freeze")
         view.receipts[header.sender] = body
 
     def _tell(self, view: FreezeView, turn: Turn) -> None:
         for coordinator in self._turning.all:
-            turn.tell(
+            turn.send(
                 Kind.FREEZE, coordinator, view.said, wallet_id=view.wallet.wallet_id, life_ms=FREEZE_LIFE_MS
             )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.devices.client_views import NodeView, hear_nodes
-from cluster.messages.codec import BadLetter, Letter, open_inner
-from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedLetter, Status
+from cluster.devices.client_views import NodeView, receive_nodes
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedMessage, Status
 from cluster.messages.states import Told
 from cluster.requests.subject import Subject
 
@@ -20,12 +20,12 @@ class RequestView:
     """
 
     subject: Subject
-    letter: Letter
+    letter: Message
     state: str
     codes: tuple[str, ...] = ()
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     receipts: dict[bytes, PersonReceipt] = field(default_factory=dict)
-    said: SignedLetter | None = None
+    said: SignedMessage | None = None
     body: PersonSays | None = None
     told: int = 1
     taken_by: set[bytes] = field(default_factory=set)
@@ -62,19 +62,19 @@ class RequestView:
 
         That it is signed already excuses only a yes: anyone who holds a no back would say so.
         """
-        charter, is_yes = self.subject.wallet.charter, self.body is not None and self.body.yes
-        enough = 1 if is_yes else charter.n - charter.t + 1
+        charter, is_approval = self.subject.wallet.charter, self.body is not None and self.body.yes
+        enough = 1 if is_approval else charter.n - charter.t + 1
         is_signed = self.state == Told.FINAL and len(self.ended_at) >= self.told
-        return len(self.kept_by()) >= enough or (is_yes and is_signed)
+        return len(self.kept_by()) >= enough or (is_approval and is_signed)
 
-    def says(self, signed: SignedLetter, body: PersonSays, told: int) -> None:
+    def says(self, signed: SignedMessage, body: PersonSays, told: int) -> None:
         """A new word goes to so many coordinators, of which none has taken it yet."""
         self.said, self.body, self.told = signed, body, told
         self.taken_by.clear()
         self.faults.clear()
         self.ended_at.clear()
 
-    def hear(self, status: Status, sender: bytes, wall_ms: int, me: bytes, cluster_id: bytes) -> None:
+    def receive(self, status: Status, sender: bytes, wall_ms: int, me: bytes, cluster_id: bytes) -> None:
         """How a coordinator says that it stands, and what nodes signed of it; `me` is the person (identity key)."""
         if status.state == Told.REJECTED:
             if self.said is not None and sender not in self.taken_by:
@@ -88,19 +88,19 @@ class RequestView:
             self.ended_at.add(sender)
         else:
             self.ended_at.discard(sender)
-        hear_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
+        receive_nodes(self.nodes, status, self.subject.wallet.charter, self.subject.request_id, wall_ms)
         for node in status.nodes:
             if node.heard is not None:
                 mine = (node.node, cluster_id, self.subject.request_id, self.subject.spend_id, me)
                 self.receipts[node.node] = _receipt(node.heard, mine)
 
 
-def _receipt(signed: SignedLetter, mine: tuple[bytes, bytes, bytes, bytes, bytes]) -> PersonReceipt:
-    """A node's receipt for a word of this person's about this request; BadLetter for any other."""
-    letter = open_inner(signed, Kind.PERSON_RECEIPT)
-    header, body = letter.header, letter.body
+def _receipt(signed: SignedMessage, mine: tuple[bytes, bytes, bytes, bytes, bytes]) -> PersonReceipt:
+    """A node's receipt for a word of this person's about this request; BadMessage for any other."""
+    message = open_inner(signed, Kind.PERSON_RECEIPT)
+    header, body = message.header, message.body
     assert isinstance(body, PersonReceipt)
     about = (header.sender, header.cluster_id, header.request_id, body.spend_id, body.person)
     if about != mine:
-        raise BadLetter("status-receipt", "a receipt that is not this node's for a word of mine")
+        raise BadMessage("status-receipt", "a receipt that is not this node's for a word of mine")
     return body

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from cluster.devices.asked import Asked
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import RequestKept, read
+from cluster.records.journal import RequestRecord, read
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
@@ -42,7 +42,7 @@ def approved_before(
         if record.kind != "request" or not any(txid in record.body for txid in txids):
             continue
         entry = read(record)
-        assert isinstance(entry, RequestKept)  # its kind says so
+        assert isinstance(entry, RequestRecord)  # its kind says so
         body, wallet = open_inner(entry.request, Kind.REQUEST).body, wallets[record.wallet_id]
         assert isinstance(body, Request)
         facts = inspect_psbt(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
 from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.wallets.wallet import Wallet
@@ -28,14 +28,14 @@ class SwapSearch:
             for node in self.waiting:
                 self._ask(node, coordinator, turn)
 
-    def hear(self, letter: Letter, turn: Turn) -> None:
-        """A node's answer, which a coordinator passed on; BadLetter for anything else."""
-        assert isinstance(letter.body, SwapsRelay)
-        inner = open_inner(letter.body.letter, Kind.SWAPS_SAID)
+    def receive(self, message: Message, turn: Turn) -> None:
+        """A node's answer, which a coordinator passed on; BadMessage for anything else."""
+        assert isinstance(message.body, SwapsRelay)
+        inner = open_inner(message.body.letter, Kind.SWAPS_SAID)
         header, node, said = inner.header, inner.header.sender, inner.body
         assert isinstance(said, SwapsSaid)
         if node not in self.told or (header.wallet_id, header.request_id) != (self._wallet_id, self.question):
-            raise BadLetter("swaps-stranger", "an answer to another question, or of nobody who was asked")
+            raise BadMessage("swaps-stranger", "an answer to another question, or of nobody who was asked")
         if self.waiting.get(node) != said.skip:
             return
         self.told[node] += said.terms
@@ -43,8 +43,8 @@ class SwapSearch:
         if len(said.terms) < PAGE or self.waiting[node] >= MOST_SWAPS:
             del self.waiting[node]
         else:
-            self._ask(node, letter.header.sender, turn)
+            self._ask(node, message.header.sender, turn)
 
     def _ask(self, node: bytes, coordinator: bytes, turn: Turn) -> None:
         asked = SwapsAsk(node, self.waiting[node])
-        turn.tell(Kind.SWAPS_ASK, coordinator, asked, wallet_id=self._wallet_id, request_id=self.question)
+        turn.send(Kind.SWAPS_ASK, coordinator, asked, wallet_id=self._wallet_id, request_id=self.question)

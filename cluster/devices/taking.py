@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from cluster.devices.wallet_book import WalletBook, full_name
 from cluster.records.held import WalletHeld
-from cluster.records.journal import CopyConfirmed, UsedKept, WalletComplete, note
+from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete, note
 from cluster.records.log import Body, Record
 from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.wallet import Wallet
@@ -36,7 +36,7 @@ def taken(
         if wallet.wallet_id not in book.by_id:
             entries += [
                 WalletHeld(at_ms, backup.charter, backup.recovery_data, ()),
-                UsedKept(at_ms, *used(wallet)),
+                UsedRecord(at_ms, *used(wallet)),
             ]
         if wallet.may_receive:
             entries.append(WalletComplete(at_ms, backup.acks))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind, TrialRelay, TrialSaid
 from cluster.requests.subject import Subject
 
@@ -22,9 +22,9 @@ class Trial:
         members = self.subject.wallet.charter.members
         return tuple(members[i].identity for i in sorted(self.subject.route.nodes))
 
-    def hear(self, relay: TrialRelay, cluster_id: bytes) -> None:
-        """A node's word, which the coordinator passed on; BadLetter for anything else."""
-        inner: Letter = open_inner(relay.letter, Kind.TRIAL_SAID)
+    def receive(self, relay: TrialRelay, cluster_id: bytes) -> None:
+        """A node's word, which the coordinator passed on; BadMessage for anything else."""
+        inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
         header, said = inner.header, inner.body
         assert isinstance(said, TrialSaid)
         if header.sender not in self.nodes or (header.cluster_id, header.request_id, said.client) != (
@@ -32,5 +32,5 @@ class Trial:
             self.subject.request_id,
             self.subject.client,
         ):
-            raise BadLetter("trial-stranger", "a word about another trial, or of nobody who was asked")
+            raise BadMessage("trial-stranger", "a word about another trial, or of nobody who was asked")
         self.said[header.sender] = said

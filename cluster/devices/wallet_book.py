@@ -7,19 +7,19 @@ from dataclasses import dataclass, field
 
 from cluster.machine.restoring import sense_made_of
 from cluster.messages.codec import decode, encode, open_inner
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.drills import DrillPassed
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
-    AddressKept,
-    CharterKept,
+    AddressRecord,
+    CharterRecord,
     CopyConfirmed,
-    FinalKept,
+    FinalRecord,
     KeygenFailed,
-    UsedKept,
+    UsedRecord,
     WalletBorn,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
     read,
 )
 from cluster.records.log import Body, Record
@@ -30,7 +30,7 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 __all__ = ["Proposed", "WalletBook", "full_name"]
 
-NOBODYS_LETTER = SignedLetter(b"", bytes(64))
+NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
 """Stands where this client did not propose a wallet, and took it from a backup."""
 
 _NOT_OF_WALLETS = frozenset({"request", "cosigning", "closed"})
@@ -51,7 +51,7 @@ class Proposed:
 
     charter: Charter
     exact: bytes
-    request: SignedLetter
+    request: SignedMessage
     expires_at_ms: int
     failed: str = ""
     wallet: Wallet | None = None
@@ -122,13 +122,13 @@ class WalletBook:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take one record into account."""
         match entry:
-            case CharterKept(charter=exact, request=request):
+            case CharterRecord(charter=exact, request=request):
                 expires = open_inner(request, Kind.KEYGEN_REQUEST).header.expires_at_ms
                 proposed = Proposed(decode(exact, Charter), exact, request, expires, made_ms=entry.at_ms)
                 self.proposed[digest(exact)] = proposed
             case KeygenFailed(charter_digest=subject, code=code):
                 self.proposed[subject].failed = code
-            case WalletKept(charter=exact, recovery_data=recovery_data):
+            case WalletRecord(charter=exact, recovery_data=recovery_data):
                 proposed = self.proposed[digest(exact)]
                 # Two commands that waited for it have both written it down; what was used since must not be forgotten.
                 if proposed.wallet is None:
@@ -139,7 +139,7 @@ class WalletBook:
                 if known is None or known.wallet is None:
                     charter = decode(exact, Charter)
                     wallet = read_wallet(charter, recovery_data, self.known)
-                    self._put_last(Proposed(charter, exact, NOBODYS_LETTER, 0, wallet=wallet))
+                    self._put_last(Proposed(charter, exact, NOBODYS_MESSAGE, 0, wallet=wallet))
             case WalletBorn(made_ms=made_ms):
                 self.of_wallet(wallet_id).made_ms = made_ms
             case CopyConfirmed(ack=ack):
@@ -151,12 +151,12 @@ class WalletBook:
                 proposed = self.of_wallet(wallet_id)
                 assert proposed.wallet is not None  # the record before says it
                 proposed.wallet, proposed.acks = proposed.wallet.with_acks(), acks
-            case AddressKept(index=index):
+            case AddressRecord(index=index):
                 proposed = self.of_wallet(wallet_id)
                 proposed.next_address = max(proposed.next_address, index + 1)
             case DrillPassed(at_ms=at_ms):
                 self.of_wallet(wallet_id).drilled_ms = at_ms
-            case FinalKept() | UsedKept():
+            case FinalRecord() | UsedRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
             case _:
                 pass

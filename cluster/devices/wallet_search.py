@@ -10,13 +10,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, decode, encode, open_inner
+from cluster.messages.codec import BadMessage, Message, decode, encode, open_inner
 from cluster.messages.held import HeldList, HeldWalletId
 from cluster.messages.kinds import (
     Kind,
     NodeStatus,
     OpenList,
-    SignedLetter,
+    SignedMessage,
     Status,
     StatusQuery,
     WalletShown,
@@ -67,24 +67,24 @@ class WalletSearch:
         """Ask every coordinator that knows the question which wallets there are, and for what it has not shown."""
         for coordinator in self.coordinators:
             if coordinator not in self.behind:
-                turn.tell(Kind.STATUS_QUERY, coordinator, StatusQuery("wallets"), request_id=self.question)
+                turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("wallets"), request_id=self.question)
                 self._fetch(self._missing(coordinator)[:MAX_FETCHED], coordinator, turn)
 
-    def hear(self, letter: Letter, turn: Turn) -> None:
-        """An answer; BadLetter when it proves nothing."""
-        coordinator = letter.header.sender
-        match letter.body:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """An answer; BadMessage when it proves nothing."""
+        coordinator = message.header.sender
+        match message.body:
             case OpenList(wallets=wallets) if coordinator not in self._listed:
                 self._listed[coordinator] = wallets
                 self._fetch(self._missing(coordinator)[:MAX_FETCHED], coordinator, turn)
-            case WalletShown() as shown if letter.header.wallet_id in self._missing(coordinator):
-                self._shown.setdefault(coordinator, {})[letter.header.wallet_id] = _read(shown)
+            case WalletShown() as shown if message.header.wallet_id in self._missing(coordinator):
+                self._shown.setdefault(coordinator, {})[message.header.wallet_id] = _read(shown)
                 self._fetch(self._missing(coordinator)[MAX_FETCHED - 1 : MAX_FETCHED], coordinator, turn)
             case Status(state=Told.REJECTED):
                 self.behind.add(coordinator)
             case Status(nodes=nodes):
                 for node in nodes:
-                    self._hear_used(node, turn.now.wall_ms)
+                    self._receive_used(node, turn.now.wall_ms)
             case _:
                 pass
 
@@ -113,13 +113,13 @@ class WalletSearch:
     def _fetch(self, wallets: Iterable[bytes], coordinator: bytes, turn: Turn) -> None:
         for one in wallets:
             ask = StatusQuery("wallet")
-            turn.tell(Kind.STATUS_QUERY, coordinator, ask, wallet_id=one, request_id=self.question)
+            turn.send(Kind.STATUS_QUERY, coordinator, ask, wallet_id=one, request_id=self.question)
 
     def _missing(self, coordinator: bytes) -> list[bytes]:
         shown = self._shown.get(coordinator, {})
         return [one for one in self._listed.get(coordinator, ()) if one not in shown]
 
-    def _hear_used(self, node: NodeStatus, wall_ms: int) -> None:
+    def _receive_used(self, node: NodeStatus, wall_ms: int) -> None:
         if node.heard is not None and self.roster.node(node.node) is not None:
             held = _held(node.heard, node.node, self.roster.cluster_id, wall_ms)
             self._used[node.node] = {one.wallet_id: one for one in held.wallets}
@@ -146,13 +146,13 @@ def _read(shown: WalletShown) -> Shown | None:
         return None
 
 
-def _held(signed: SignedLetter, node: bytes, cluster_id: bytes, wall_ms: int) -> HeldList:
-    """What a node says it holds, by now; BadLetter for any other letter."""
-    letter = open_inner(signed, Kind.HELD_LIST)
-    header, body = letter.header, letter.body
+def _held(signed: SignedMessage, node: bytes, cluster_id: bytes, wall_ms: int) -> HeldList:
+    """What a node says it holds, by now; BadMessage for any other letter."""
+    message = open_inner(signed, Kind.HELD_LIST)
+    header, body = message.header, message.body
     assert isinstance(body, HeldList)
     if (header.sender, header.cluster_id) != (node, cluster_id):
-        raise BadLetter("held-stranger", "it is another's list")
+        raise BadMessage("held-stranger", "it is another's list")
     if header.expires_at_ms < wall_ms - CLOCK_SKEW_MS:
-        raise BadLetter("held-old", "more addresses may be used by now")
+        raise BadMessage("held-old", "more addresses may be used by now")
     return body

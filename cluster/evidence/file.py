@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from cluster.evidence.proof import Evidence
 from cluster.messages.codec import decode, encode
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.kinds import SignedMessage
 from cluster.wallets.backup import Backup
 
 __all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]
@@ -67,12 +67,12 @@ def read_evidence(data: bytes) -> Evidence:
             f"its format is {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
         )
     try:
-        letters = tuple(
-            SignedLetter(bytes.fromhex(letter), bytes.fromhex(signature))
-            for letter, signature in file.letters
+        messages = tuple(
+            SignedMessage(bytes.fromhex(message), bytes.fromhex(signature))
+            for message, signature in file.letters
         )
         wallet = decode(bytes.fromhex(file.wallet), Backup)
-        evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, letters)
+        evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, messages)
         return decode(encode(evidence), Evidence)
     except (ValueError, OverflowError) as error:
         raise EvidenceError(f"this evidence is damaged ({error})") from None

@@ -15,7 +15,7 @@ from typing import Annotated, TypeVar
 
 from msgspec import Meta, Struct
 
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     Code,
     Final,
@@ -24,7 +24,7 @@ from cluster.messages.kinds import (
     Order,
     PartialSignatures,
     Request,
-    SignedLetter,
+    SignedMessage,
 )
 from cluster.messages.statements import read_statement
 from cluster.requests.approvals import read_approval
@@ -35,9 +35,9 @@ from cluster.wallets.backup import Backup, BackupError
 from cluster.wallets.scheme import Blame, Signer
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["MAX_INDEX", "MAX_LETTERS", "Evidence", "Finding", "NotProven", "prove"]
+__all__ = ["MAX_INDEX", "MAX_MESSAGES", "Evidence", "Finding", "NotProven", "prove"]
 
-MAX_LETTERS = 272
+MAX_MESSAGES = 272
 """An order of 128 signers, each with verdict and nonces, the request, and the answers."""
 
 MAX_INDEX = 1_000_000
@@ -66,7 +66,7 @@ class Evidence(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     wallet: Backup
     next_receive: Annotated[int, Meta(ge=0, le=MAX_INDEX)]
     next_change: Annotated[int, Meta(ge=0, le=MAX_INDEX)]
-    letters: Annotated[tuple[SignedLetter, ...], Meta(max_length=MAX_LETTERS)]
+    letters: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_MESSAGES)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,31 +86,31 @@ class _Case:
     roster: Roster
     wallet: Wallet
     subject: Subject
-    letters: tuple[Letter, ...]
+    letters: tuple[Message, ...]
 
-    def of(self, kind: Kind) -> list[Letter]:
+    def of(self, kind: Kind) -> list[Message]:
         """The letters of one kind that are about this wallet and request."""
         ids = (self.roster.cluster_id, self.wallet.wallet_id, self.subject.request_id)
-        headers = ((letter, letter.header) for letter in self.letters if letter.header.kind is kind)
-        return [letter for letter, h in headers if (h.cluster_id, h.wallet_id, h.request_id) == ids]
+        headers = ((message, message.header) for message in self.letters if message.header.kind is kind)
+        return [message for message, h in headers if (h.cluster_id, h.wallet_id, h.request_id) == ids]
 
-    def one(self, kind: Kind) -> Letter:
+    def one(self, kind: Kind) -> Message:
         """The one letter of a kind."""
         found = self.of(kind)
         if len(found) != 1:
             raise NotProven(f"there is not exactly one {kind.name} about this request")
         return found[0]
 
-    def member(self, letter: Letter) -> int:
+    def member(self, message: Message) -> int:
         """Which participant of the wallet signed a letter."""
-        participant = self.wallet.charter.participant(letter.header.sender)
+        participant = self.wallet.charter.participant(message.header.sender)
         if participant is None:
             raise NotProven("who signed it is no member of this wallet")
         return participant
 
-    def found(self, letter: Letter, why: str) -> Finding:
+    def found(self, message: Message, why: str) -> Finding:
         """Guilty: the party that signed this letter."""
-        who = letter.header.sender
+        who = message.header.sender
         return Finding(who, self.roster.name_of(who), self.roster.role_of(who), why)
 
 
@@ -133,8 +133,8 @@ def _read(evidence: Evidence) -> _Case:
         raise NotProven(str(error)) from None
     if not wallet.acknowledged(evidence.wallet.acks):
         raise NotProven("the wallet's members have not acknowledged this charter and recovery data")
-    letters = tuple(_opened(place, signed) for place, signed in enumerate(evidence.letters, 1))
-    requests = [letter for letter in letters if isinstance(letter.body, Request)]
+    messages = tuple(_opened(place, signed) for place, signed in enumerate(evidence.letters, 1))
+    requests = [message for message in messages if isinstance(message.body, Request)]
     if len(requests) != 1:
         raise NotProven("there is not exactly one request")
     [request] = requests
@@ -149,13 +149,13 @@ def _read(evidence: Evidence) -> _Case:
         subject = understand(used, request)
     except BadRequest as bad:
         raise NotProven(f"the request makes no sense ({bad})") from None
-    return _Case(roster, used, subject, letters)
+    return _Case(roster, used, subject, messages)
 
 
-def _opened(place: int, signed: SignedLetter) -> Letter:
+def _opened(place: int, signed: SignedMessage) -> Message:
     try:
         return open_inner(signed, *Kind)
-    except BadLetter as bad:
+    except BadMessage as bad:
         raise NotProven(f"letter {place} is none ({bad})") from None
 
 
@@ -164,11 +164,11 @@ def _opened(place: int, signed: SignedLetter) -> Letter:
 
 def _psig_invalid(case: _Case) -> Finding:
     """A node's partial signatures are not valid for the very session that it signed them for."""
-    letter = case.one(Kind.PARTIAL_SIGNATURES)
-    me = case.member(letter)
-    body = letter.body
+    message = case.one(Kind.PARTIAL_SIGNATURES)
+    me = case.member(message)
+    body = message.body
     assert isinstance(body, PartialSignatures)
-    signers = _session_of(case, letter)
+    signers = _session_of(case, message)
     participants = frozenset(signer.participant for signer in signers)
     if me not in participants or len(body.psigs) != case.subject.count:
         raise NotProven("they are not one per input, of a signer of this session")
@@ -177,14 +177,14 @@ def _psig_invalid(case: _Case) -> Finding:
     except Blame as blame:
         if me in blame.culprits:
             return case.found(
-                letter, "its partial signatures are not valid for the session it signed them for"
+                message, "its partial signatures are not valid for the session it signed them for"
             )
     except ValueError as error:
         raise NotProven(f"the session makes no sense ({error})") from None
     raise NotProven("the partial signatures are valid")
 
 
-def _session_of(case: _Case, letter: Letter) -> tuple[Signer, ...]:
+def _session_of(case: _Case, message: Message) -> tuple[Signer, ...]:
     """The signers whose session a letter names, from everybody's letters of nonces."""
     inside: dict[int, Signer] = {}
     for given in case.of(Kind.NONCES):
@@ -195,7 +195,7 @@ def _session_of(case: _Case, letter: Letter) -> tuple[Signer, ...]:
         raise NotProven("there is not one nonce per input")
     for outsiders in _beside(case.subject, nodes):
         signers = (*(inside[i] for i in sorted(inside)), *case.subject.outside(nodes | outsiders))
-        if _is_session(case.subject, signers, letter.header.session_id):
+        if _is_session(case.subject, signers, message.header.session_id):
             return signers
     raise NotProven("these nonces do not make the session that is named in the answer")
 
@@ -219,22 +219,24 @@ def _is_session(subject: Subject, signers: Sequence[Signer], session_id: bytes) 
 
 def _psig_count(case: _Case) -> Finding:
     """A node answers an order with more or fewer partial signatures than there are inputs."""
-    letter = case.one(Kind.PARTIAL_SIGNATURES)
-    case.member(letter)
-    assert isinstance(letter.body, PartialSignatures)
-    if len(letter.body.psigs) == case.subject.count:
+    message = case.one(Kind.PARTIAL_SIGNATURES)
+    case.member(message)
+    assert isinstance(message.body, PartialSignatures)
+    if len(message.body.psigs) == case.subject.count:
         raise NotProven("there is one partial signature per input")
-    return case.found(letter, f"it gave {len(letter.body.psigs)} signatures for {case.subject.count} inputs")
+    return case.found(
+        message, f"it gave {len(message.body.psigs)} signatures for {case.subject.count} inputs"
+    )
 
 
 def _psig_twice(case: _Case) -> Finding:
     """A node answers one session in two ways; a partial signature of FROST or MuSig2 has but one value."""
-    letters = case.of(Kind.PARTIAL_SIGNATURES)
-    if len(letters) != 2 or not case.subject.route.group.gives_nonces:
+    messages = case.of(Kind.PARTIAL_SIGNATURES)
+    if len(messages) != 2 or not case.subject.route.group.gives_nonces:
         raise NotProven("there are not two answers to one session")
-    first, second = letters
+    first, second = messages
     case.member(first)
-    said = [(one.header.sender, one.header.session_id) for one in letters]
+    said = [(one.header.sender, one.header.session_id) for one in messages]
     assert isinstance(first.body, PartialSignatures)
     assert isinstance(second.body, PartialSignatures)
     if said[0] != said[1] or first.body.psigs == second.body.psigs:
@@ -244,19 +246,19 @@ def _psig_twice(case: _Case) -> Finding:
 
 def _nonces_invalid(case: _Case) -> Finding:
     """A node's public nonces are not points of the curve."""
-    letter = case.one(Kind.NONCES)
-    case.member(letter)
-    assert isinstance(letter.body, Nonces)
+    message = case.one(Kind.NONCES)
+    case.member(message)
+    assert isinstance(message.body, Nonces)
     group = case.subject.route.group
-    if not group.gives_nonces or group.takes_nonces(letter.body.pubnonces):
+    if not group.gives_nonces or group.takes_nonces(message.body.pubnonces):
         raise NotProven("its nonces are points")
-    return case.found(letter, "its public nonces are no points of the curve")
+    return case.found(message, "its public nonces are no points of the curve")
 
 
 def _order_false(case: _Case) -> Finding:
     """A coordinator ordered a session with an approval or nonces that their owners did not sign for it."""
-    letter = _of_coordinator(case, Kind.ORDER)
-    order = letter.body
+    message = _of_coordinator(case, Kind.ORDER)
+    order = message.body
     assert isinstance(order, Order)
     subject = case.subject
     ids: list[int] = []
@@ -270,30 +272,30 @@ def _order_false(case: _Case) -> Finding:
                 entry, charter, subject.request_id, subject.spend_id, subject.nonce_count, hour_ms
             )
             ids.append(approval.participant)
-        except BadLetter as bad:
+        except BadMessage as bad:
             if bad.code in TIMELY:
                 participant = subject.wallet.charter.participant(signed.header.sender)
                 ids += [] if participant is None else [participant]
                 continue
-            return case.found(letter, f"entry {place} of its order proves no approval ({bad})")
+            return case.found(message, f"entry {place} of its order proves no approval ({bad})")
     if any(a >= b for a, b in pairwise(ids)):
-        return case.found(letter, "the signers of its order are not in order, or one stands twice")
+        return case.found(message, "the signers of its order are not in order, or one stands twice")
     if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-        return case.found(letter, "the signers of its order make no quorum")
+        return case.found(message, "the signers of its order make no quorum")
     raise NotProven("every entry of the order is genuine")
 
 
 def _final_false(case: _Case) -> Finding:
     """A coordinator said that a request ended in what does not finish its transaction."""
-    letter = _of_coordinator(case, Kind.FINAL)
-    final = letter.body
+    message = _of_coordinator(case, Kind.FINAL)
+    final = message.body
     assert isinstance(final, Final)
     try:
         transaction = case.subject.finalise(Signed(final.signatures, final.signers))
     except BadRequest as bad:
-        return case.found(letter, f"the end that it said finishes nothing ({bad})")
+        return case.found(message, f"the end that it said finishes nothing ({bad})")
     if transaction != final.transaction:
-        return case.found(letter, "the transaction that it said is not what these signatures finish")
+        return case.found(message, "the transaction that it said is not what these signatures finish")
     raise NotProven("these signatures finish the transaction")
 
 
@@ -304,7 +306,7 @@ def _records_forked(evidence: Evidence) -> Finding:
         if len(evidence.letters) != 2:
             raise NotProven("there are not two letters")
         one, two = (read_statement(signed, roster.cluster_id) for signed in evidence.letters)
-    except (BackupError, BadLetter) as error:
+    except (BackupError, BadMessage) as error:
         raise NotProven(str(error)) from None
     if one.node != two.node or roster.node(one.node) is None:
         raise NotProven("they are not both of one node of this roster")
@@ -319,11 +321,11 @@ def _records_forked(evidence: Evidence) -> Finding:
     raise NotProven("one of them may have come after the other")
 
 
-def _of_coordinator(case: _Case, kind: Kind) -> Letter:
-    letter = case.one(kind)
-    if case.roster.coordinator(letter.header.sender) is None:
+def _of_coordinator(case: _Case, kind: Kind) -> Message:
+    message = case.one(kind)
+    if case.roster.coordinator(message.header.sender) is None:
         raise NotProven("who signed it is no coordinator of this roster")
-    return letter
+    return message
 
 
 _KINDS: dict[str, Callable[[_Case], Finding]] = {

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.gateway.page import Page
-from cluster.gateway.server import OPEN_S, PAGE_S, Answer, DoorServer, Talk, Tls
+from cluster.gateway.server import OPEN_S, PAGE_S, Answer, GatewayServer, Talk, Tls
 
-__all__ = ["DoorPlace"]
+__all__ = ["GatewayAddress"]
 
 
 @dataclass(frozen=True, slots=True)
-class DoorPlace:
+class GatewayAddress:
     """Where it listens and how; `page` only where it serves the page itself."""
 
     host: str
@@ -21,13 +21,13 @@ class DoorPlace:
     origins: tuple[str, ...] = ()
     page: Page | None = None
 
-    def open(self, talks: Mapping[str, Talk]) -> DoorServer:
+    def open(self, talks: Mapping[str, Talk]) -> GatewayServer:
         """Open it for these; ConfigError when it cannot be."""
 
         def get(path: str, headers: Mapping[str, str]) -> Answer | None:
             return None if self.page is None else self.page.get(path, headers)
 
-        return DoorServer(
+        return GatewayServer(
             self.host,
             self.port,
             talks=talks,

@@ -13,7 +13,7 @@ from cluster.gateway.messages import ANSWER_S, SEND_S, Members
 from cluster.gateway.server import Connection
 from cluster.joining.gateway import DONE, FLOODED, NOT_DONE
 
-__all__ = ["CallTalk"]
+__all__ = ["CallEndpoint"]
 
 AT_ONCE = 3
 """So many calls of one member, or of all strangers together, are worked on at one path."""
@@ -22,7 +22,7 @@ PAUSE_S = 0.1
 """So long an answered call keeps its place: it may have cost a write to the disk."""
 
 
-class CallTalk:
+class CallEndpoint:
     """Answers each call in a thread, as a disk or the wallet may be slow."""
 
     def __init__(self, members: Members | None, answer: Callable[[bytes, bytes], bytes]) -> None:
@@ -34,7 +34,7 @@ class CallTalk:
         """One call. The porch bounds strangers who have not asked yet; members have left it, and are bounded here."""
         who, question = b"", None
         if self._members is None:
-            question = await connection.hear(ANSWER_S)
+            question = await connection.receive(ANSWER_S)
         elif not (who := await self._members.admit(connection)):
             return
         if self._open[who] >= AT_ONCE:
@@ -42,9 +42,9 @@ class CallTalk:
             return
         self._open[who] += 1
         try:
-            question = await connection.hear(ANSWER_S) if question is None else question
+            question = await connection.receive(ANSWER_S) if question is None else question
             asked = question.encode() if isinstance(question, str) else question
-            await connection.say(await self._answered(who, asked), SEND_S)
+            await connection.send(await self._answered(who, asked), SEND_S)
             await asyncio.sleep(PAUSE_S)
         finally:
             self._open[who] -= 1

@@ -13,26 +13,26 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from threading import Lock
 
-from cluster.messages.types import SignedLetter
+from cluster.messages.types import SignedMessage
 from cluster.transport import SIGNATURE_BYTES, Arrived
 from cluster.transport.connector import RECEIVE_AT_ONCE
 
-__all__ = ["Line", "Lines"]
+__all__ = ["PhoneConnection", "PhoneConnections"]
 
-MOST_LETTERS = 64
+MOST_MESSAGES = 64
 """So many letters wait at most in each direction of one line."""
 
 MOST_BYTES = 8 * 1024 * 1024
 """And so many bytes."""
 
 
-class Line:
+class PhoneConnection:
     """One phone's connection: what came over it, and what is to leave."""
 
     __slots__ = (
         "arrived",
         "arrived_bytes",
-        "has_letters",
+        "has_messages",
         "has_room",
         "hang_up",
         "identity",
@@ -51,14 +51,14 @@ class Line:
         self.arrived_bytes = 0
         self.leaving: deque[bytes] = deque()
         self.leaving_bytes = 0
-        self.has_letters, self.has_room = asyncio.Event(), asyncio.Event()
+        self.has_messages, self.has_room = asyncio.Event(), asyncio.Event()
         self.has_room.set()
         self.shown: set[bytes] = set()
 
     @property
     def is_full(self) -> bool:
         """Whether no more is read until the coordinator has taken some of it."""
-        return len(self.arrived) >= MOST_LETTERS or self.arrived_bytes >= MOST_BYTES
+        return len(self.arrived) >= MOST_MESSAGES or self.arrived_bytes >= MOST_BYTES
 
     def tell(self, event: asyncio.Event) -> None:
         """Set one of its events from the coordinator's thread; harmless when the door has closed."""
@@ -66,12 +66,12 @@ class Line:
             self.loop.call_soon_threadsafe(event.set)
 
 
-class Lines:
+class PhoneConnections:
     """All phones on the line, one connection each: the driver's side is that of `cluster.transport.Links`."""
 
     def __init__(self) -> None:
         self._lock = Lock()
-        self._of: dict[bytes, Line] = {}
+        self._of: dict[bytes, PhoneConnection] = {}
         self._reader, self._writer = socket.socketpair()
         self._reader.setblocking(False)
         self._writer.setblocking(False)
@@ -85,7 +85,7 @@ class Lines:
     def receive(self) -> list[Arrived]:
         """What has come, without waiting; of each phone its share, so that none keeps the others back."""
         with suppress(BlockingIOError):
-            self._reader.recv(MOST_LETTERS)
+            self._reader.recv(MOST_MESSAGES)
         taken = []
         with self._lock:
             share = max(1, RECEIVE_AT_ONCE // max(1, len(self._of)))
@@ -101,26 +101,26 @@ class Lines:
                 self._wake()
         return taken
 
-    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+    def send(self, addressee: bytes, message: bytes, signature: bytes) -> bool:
         """Hand over without waiting; False if that phone is not on the line, or does not read."""
-        size = len(letter) + SIGNATURE_BYTES
+        size = len(message) + SIGNATURE_BYTES
         with self._lock:
             line = self._of.get(addressee)
-            if line is None or len(line.leaving) >= MOST_LETTERS or line.leaving_bytes + size > MOST_BYTES:
+            if line is None or len(line.leaving) >= MOST_MESSAGES or line.leaving_bytes + size > MOST_BYTES:
                 return False
-            line.leaving.append(signature + letter)
+            line.leaving.append(signature + message)
             line.leaving_bytes += size
-        line.tell(line.has_letters)
+        line.tell(line.has_messages)
         return True
 
-    def show(self, phone: bytes, letters: Sequence[SignedLetter]) -> None:
+    def show(self, phone: bytes, messages: Sequence[SignedMessage]) -> None:
         """Send those of these that its connection has not had; a few at a time, to leave room for its own letters."""
         line = self._of.get(phone)
         if line is None:
             return
-        line.shown &= {one.signature for one in letters}
-        for one in letters:
-            is_due = one.signature not in line.shown and len(line.leaving) < MOST_LETTERS // 4
+        line.shown &= {one.signature for one in messages}
+        for one in messages:
+            is_due = one.signature not in line.shown and len(line.leaving) < MOST_MESSAGES // 4
             if is_due and self.send(phone, one.letter, one.signature):
                 line.shown.add(one.signature)
 
@@ -136,7 +136,7 @@ class Lines:
 
     # The door's side.
 
-    def begin(self, line: Line) -> None:
+    def begin(self, line: PhoneConnection) -> None:
         """A phone has shown who it is. Its newest connection wins: an older one may be dead without a word."""
         with self._lock:
             older = self._of.get(line.identity)
@@ -144,13 +144,13 @@ class Lines:
         if older is not None:
             older.hang_up()
 
-    def end(self, line: Line) -> None:
+    def end(self, line: PhoneConnection) -> None:
         """Its connection has ended."""
         with self._lock:
             if self._of.get(line.identity) is line:
                 del self._of[line.identity]
 
-    async def bring(self, line: Line, data: bytes) -> None:
+    async def bring(self, line: PhoneConnection, data: bytes) -> None:
         """A signature and a letter have come: hand them on, once there is room."""
         await line.has_room.wait()
         with self._lock:
@@ -160,7 +160,7 @@ class Lines:
                 line.has_room.clear()
             self._wake()
 
-    async def next_of(self, line: Line) -> bytes:
+    async def next_of(self, line: PhoneConnection) -> bytes:
         """What is to leave next, once there is anything."""
         while True:
             with self._lock:
@@ -168,8 +168,8 @@ class Lines:
                     data = line.leaving.popleft()
                     line.leaving_bytes -= len(data)
                     return data
-                line.has_letters.clear()
-            await line.has_letters.wait()
+                line.has_messages.clear()
+            await line.has_messages.wait()
 
     def _wake(self) -> None:
         with suppress(BlockingIOError):  # it is awake already

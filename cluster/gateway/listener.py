@@ -15,7 +15,7 @@ from cluster.errors import ConfigError
 from cluster.transport.admission import Waiting, hang_up, network_of
 from cluster.transport.bucket import Bucket
 
-__all__ = ["Porch"]
+__all__ = ["Listener"]
 
 BACKLOG = 128
 
@@ -26,7 +26,7 @@ MOST_NETWORKS = 4_096
 """Of so many addresses is known how many they opened lately."""
 
 
-class Porch(socket.socket):
+class Listener(socket.socket):
     """Listens; everything here happens in the door's own thread."""
 
     def __init__(self, host: str, port: int) -> None:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from cluster.gateway.connections import Line, Lines
+from cluster.gateway.connections import PhoneConnection, PhoneConnections
 from cluster.gateway.server import Connection
 from cluster.joining.gateway import (
     CHALLENGE_BYTES,
@@ -21,7 +21,7 @@ from cluster.transport import SIGNATURE_BYTES, Allowance, AllowSet
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, PeerBuckets
 from cluster.transport.listener import FLOODER_WAITS_S
 
-__all__ = ["Counted", "LetterTalk", "Members"]
+__all__ = ["Counted", "MessageEndpoint", "Members"]
 
 ANSWER_S = 15.0
 """So long a phone has to show who it is."""
@@ -55,8 +55,8 @@ class Members:
     async def admit(self, connection: Connection) -> bytes:
         """Challenge the caller; their identity key, or b"" after hanging up."""
         challenge = os.urandom(CHALLENGE_BYTES)
-        await connection.say(challenge, ANSWER_S)
-        answer = await connection.hear(ANSWER_S)
+        await connection.send(challenge, ANSWER_S)
+        answer = await connection.receive(ANSWER_S)
         identity = who_answered(answer, challenge, self._coordinator) if isinstance(answer, bytes) else b""
         if identity not in self.allowed:
             self.counted.strangers += 1
@@ -69,13 +69,13 @@ class Members:
         return identity
 
 
-class LetterTalk:
+class MessageEndpoint:
     """Carries the letters of phones, within what each may send."""
 
     def __init__(
         self,
         members: Members,
-        lines: Lines,
+        lines: PhoneConnections,
         *,
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
@@ -90,7 +90,7 @@ class LetterTalk:
         if not identity:
             return
         replaced = asyncio.Event()
-        line = Line(identity, replaced.set)
+        line = PhoneConnection(identity, replaced.set)
         self._lines.begin(line)
         acts = [
             asyncio.create_task(act)
@@ -108,15 +108,15 @@ class LetterTalk:
             if isinstance(result, Exception):  # a line that ended, most often; and no cancelled act
                 raise result
 
-    async def _outwards(self, connection: Connection, line: Line) -> None:
+    async def _outwards(self, connection: Connection, line: PhoneConnection) -> None:
         while True:
-            await connection.say(await self._lines.next_of(line), SEND_S)
+            await connection.send(await self._lines.next_of(line), SEND_S)
 
-    async def _inwards(self, connection: Connection, line: Line) -> None:
+    async def _inwards(self, connection: Connection, line: PhoneConnection) -> None:
         counted = self._members.counted
         buckets = self._buckets.setdefault(line.identity, PeerBuckets(self._allowance, self._clock()))
         while True:
-            data = await connection.hear(None)
+            data = await connection.receive(None)
             if not buckets.admit(len(data), self._clock()):
                 counted.flooded += 1
                 if buckets.floods:

@@ -7,13 +7,13 @@ from dataclasses import fields
 from types import TracebackType
 from typing import Self
 
-from cluster.gateway.address import DoorPlace
-from cluster.gateway.calls import CallTalk
-from cluster.gateway.connections import Lines
-from cluster.gateway.messages import LetterTalk, Members
+from cluster.gateway.address import GatewayAddress
+from cluster.gateway.calls import CallEndpoint
+from cluster.gateway.connections import PhoneConnections
+from cluster.gateway.messages import Members, MessageEndpoint
 from cluster.gateway.parcels import Parcels
 from cluster.gateway.push import Push
-from cluster.messages.types import SignedLetter
+from cluster.messages.types import SignedMessage
 from cluster.transport import Arrived
 
 __all__ = ["Phones"]
@@ -24,30 +24,30 @@ class Phones:
 
     def __init__(
         self,
-        place: DoorPlace,
+        place: GatewayAddress,
         coordinator: bytes,
         names: Mapping[bytes, str],
         push: Push,
         parcels: Parcels,
-        errand: Callable[[bytes], bytes],
+        phone_request: Callable[[bytes], bytes],
     ) -> None:
         """Listen, and let in whom `names` has by their identity keys; ConfigError when it cannot listen there.
 
         `errand` takes a question to this device's wallet, and brings its answer.
         """
         self._names, self._push = dict(names), push
-        self._lines = Lines()
+        self._lines = PhoneConnections()
         self._members = Members(coordinator, names)
         try:
             self._server = place.open(
                 {
-                    "/letters": LetterTalk(self._members, self._lines),
-                    "/push": CallTalk(self._members, push.answer),
-                    "/wallet": CallTalk(self._members, lambda _, question: errand(question)),
-                    "/keep": CallTalk(
+                    "/letters": MessageEndpoint(self._members, self._lines),
+                    "/push": CallEndpoint(self._members, push.answer),
+                    "/wallet": CallEndpoint(self._members, lambda _, question: phone_request(question)),
+                    "/keep": CallEndpoint(
                         self._members, lambda phone, parcel: parcels.keep(names[phone], parcel)
                     ),
-                    "/kept": CallTalk(None, lambda _, ticket: parcels.give(ticket)),
+                    "/kept": CallEndpoint(None, lambda _, ticket: parcels.give(ticket)),
                 }
             )
         except BaseException:
@@ -63,14 +63,14 @@ class Phones:
         """What phones have said."""
         return self._lines.receive()
 
-    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+    def send(self, addressee: bytes, message: bytes, signature: bytes) -> bool:
         """Send to a phone; False if it is not on the line."""
-        return self._lines.send(addressee, letter, signature)
+        return self._lines.send(addressee, message, signature)
 
-    def show(self, letters_for: Callable[[bytes], Sequence[SignedLetter]]) -> None:
+    def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
         """Give each phone on the line copies of what others said, for its screen."""
         for phone in self._lines.present():
-            self._lines.show(phone, letters_for(phone))
+            self._lines.show(phone, messages_for(phone))
 
     def facts(self) -> dict[str, object]:
         """What `assent status` shows of it."""
@@ -79,7 +79,7 @@ class Phones:
             "where": self.where,
             "phones": sorted(self._names[identity] for identity in self._lines.present()),
             "letters": {one.name: getattr(counted, one.name) for one in fields(counted)},
-            "turned_away": self._server.porch.turned_away,
+            "turned_away": self._server.listener.turned_away,
             "faults": self._server.faults,
             "push_failures": {
                 name: failure for phone, name in self._names.items() if (failure := self._push.failure(phone))

@@ -19,11 +19,11 @@ from msgspec.structs import replace
 
 from cluster.errors import StateError, UsageError, one_line
 from cluster.state_store.config import Address
-from cluster.state_store.http_connection import HttpLine
+from cluster.state_store.http_connection import HttpConnection
 from cluster.state_store.protocol import StoreUnavailable
 from cluster.storage.files import read_private, write_private
 
-__all__ = ["Push", "PushKept"]
+__all__ = ["Push", "PushRecord"]
 
 SERVICES = (
     "fcm.googleapis.com",
@@ -43,7 +43,7 @@ GONE = (404, 410)
 MAX_REASON = 200
 
 
-class PushKept(Struct, frozen=True):
+class PushRecord(Struct, frozen=True):
     """What lies on the disk: the key that push services know us by, and where each phone (hex) is reached."""
 
     version: int
@@ -102,7 +102,7 @@ class Push:
             found = msgspec.json.decode(text, type=_Subscription | None)
         except (msgspec.MsgspecError, UnicodeError):
             return "this is no subscription"
-        if found is not None and not self._may_dial(found.endpoint):
+        if found is not None and not self._may_connect(found.endpoint):
             return "this push service is not known here: `push_services` in config.yaml may name it"
         self._keep(phone.hex(), None if found is None else found.endpoint)
         return ""
@@ -123,11 +123,11 @@ class Push:
 
     def _post(self, phone: bytes, endpoint: str) -> str:
         """Return "" on success, or what went wrong. An expired subscription is deleted."""
-        if not self._may_dial(endpoint):
+        if not self._may_connect(endpoint):
             return "its push service is not in `push_services` of config.yaml"
         parts = urlsplit(endpoint)
         secure = parts.scheme == "https"
-        line = HttpLine(
+        line = HttpConnection(
             Address(secure, parts.hostname or "", parts.port or (443 if secure else 80), ""),
             timeout_s=TIMEOUT_S,
         )
@@ -157,7 +157,7 @@ class Push:
         signed: dict[str, str] = Vapid02.from_pem(self._kept.key.encode()).sign(claims)
         return {**signed, "TTL": str(KEPT_S), "Urgency": "high"}
 
-    def _may_dial(self, endpoint: str) -> bool:
+    def _may_connect(self, endpoint: str) -> bool:
         if len(endpoint) > MAX_ENDPOINT or not endpoint.isascii() or not endpoint.isprintable():
             return False
         try:
@@ -193,9 +193,9 @@ def _reason(body: bytes) -> str:
     return f"“{text}”" if text else "no reason given"
 
 
-def _read(file: Path) -> PushKept:
+def _read(file: Path) -> PushRecord:
     try:
-        kept = msgspec.json.decode(read_private(file), type=PushKept)
+        kept = msgspec.json.decode(read_private(file), type=PushRecord)
     except (msgspec.MsgspecError, UnicodeError):
         raise StateError(f"{file}: makes no sense; remove it, and phones subscribe anew") from None
     if kept.version != PUSH_VERSION:
@@ -203,7 +203,7 @@ def _read(file: Path) -> PushKept:
     return kept
 
 
-def _made() -> PushKept:
+def _made() -> PushRecord:
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
     from py_vapid import Vapid02
     from py_vapid.utils import b64urlencode
@@ -211,4 +211,4 @@ def _made() -> PushKept:
     vapid = Vapid02()
     vapid.generate_keys()
     public = vapid.public_key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-    return PushKept(PUSH_VERSION, vapid.private_pem().decode(), b64urlencode(public))
+    return PushRecord(PUSH_VERSION, vapid.private_pem().decode(), b64urlencode(public))

@@ -16,7 +16,7 @@ from queue import Full, Queue
 
 from cluster.gateway.push import Push
 
-__all__ = ["Bell"]
+__all__ = ["PushNotifier"]
 
 AGAIN_S = 60.0
 """Nobody is rung more often, however much waits."""
@@ -31,7 +31,7 @@ NAMES = "ASSENT_AWAITED"
 """The environment variable with the names of those who are waited for."""
 
 
-class Bell:
+class PushNotifier:
     """Knows for what it rang at whom; `close` it."""
 
     def __init__(

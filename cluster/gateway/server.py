@@ -25,10 +25,10 @@ from websockets.protocol import State
 from websockets.typing import Origin
 
 from cluster.errors import ConfigError
-from cluster.gateway.listener import Porch
+from cluster.gateway.listener import Listener
 from cluster.transport import MAX_LETTER_BYTES, SIGNATURE_BYTES
 
-__all__ = ["MAX_MESSAGE_BYTES", "Answer", "Connection", "DoorServer", "Talk", "Tls"]
+__all__ = ["MAX_MESSAGE_BYTES", "Answer", "Connection", "GatewayServer", "Talk", "Tls"]
 
 MAX_MESSAGE_BYTES = MAX_LETTER_BYTES + SIGNATURE_BYTES
 STRANGER_BYTES = 64 * 1024
@@ -63,21 +63,21 @@ class Connection:
     """One WebSocket connection, as those who speak over it see it."""
 
     _socket: ServerConnection
-    _porch: Porch
+    _listener: Listener
 
-    async def hear(self, patience_s: float | None) -> bytes | str:
+    async def receive(self, patience_s: float | None) -> bytes | str:
         """The next message; TimeoutError, or ConnectionClosed."""
         async with asyncio.timeout(patience_s):
             return await self._socket.recv()
 
-    async def say(self, data: bytes, patience_s: float) -> None:
+    async def send(self, data: bytes, patience_s: float) -> None:
         """Send a message; TimeoutError when the other end does not read."""
         async with asyncio.timeout(patience_s):
             await self._socket.send(data)
 
     def know(self) -> None:
         """The caller has shown who they are: they stay, and may say as much as a letter holds."""
-        self._porch.know(self._socket.transport.get_extra_info("socket").fileno())
+        self._listener.know(self._socket.transport.get_extra_info("socket").fileno())
         self._socket.protocol.max_message_size = MAX_MESSAGE_BYTES
 
     async def end(self, code: int, why: str) -> None:
@@ -137,7 +137,7 @@ def _no_passphrase() -> str:
     raise OSError(0, "the key has a passphrase")
 
 
-class DoorServer:
+class GatewayServer:
     """An open door; `close` it, or use it as a context manager."""
 
     def __init__(
@@ -167,8 +167,8 @@ class DoorServer:
         """
         self._talks, self._get, self._tls, self._patience_s = dict(talks), get, tls, patience_s
         self._origins: list[Origin | None] | None = [*map(Origin, origins), None] if origins else None
-        self.porch = Porch(host, port)
-        self.port = int(self.porch.getsockname()[1])
+        self.listener = Listener(host, port)
+        self.port = int(self.listener.getsockname()[1])
         self._loop = asyncio.new_event_loop()
         self._end = asyncio.Event()
         self._up = threading.Event()
@@ -211,7 +211,7 @@ class DoorServer:
         quiet.disabled = True  # what strangers send is not news, and may hold anything
         async with serve(
             self._meet,
-            sock=self.porch,
+            sock=self.listener,
             ssl=None if self._tls is None else self._tls.context,
             origins=self._origins,
             compression=None,
@@ -235,7 +235,7 @@ class DoorServer:
 
     async def _meet(self, socket: ServerConnection) -> None:
         assert socket.request is not None  # it was answered
-        connection = Connection(socket, self.porch)
+        connection = Connection(socket, self.listener)
         try:
             await self._talks[socket.request.path](connection)
         except TimeoutError:

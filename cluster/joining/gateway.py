@@ -28,8 +28,8 @@ __all__ = [
     "DONE",
     "NOT_DONE",
     "TICKET_BYTES",
-    "DoorLink",
-    "TableSeal",
+    "GatewayLink",
+    "PairingSeal",
     "answer_to",
     "who_answered",
 ]
@@ -68,7 +68,7 @@ def who_answered(answer: bytes, challenge: bytes, coordinator: bytes) -> bytes:
     return identity
 
 
-class TableSeal:
+class PairingSeal:
     """Seals what passes between a phone and the table, under the secret of their invitation."""
 
     __slots__ = ("_key",)
@@ -100,7 +100,7 @@ class TableSeal:
 
 
 @dataclass(frozen=True, slots=True)
-class DoorLink:
+class GatewayLink:
     """What a phone opens: the page, and behind the `#`, which no server sees, its cluster's door.
 
     `where` is `host:port`; with an invitation the phone is to join, without one it is a member already.
@@ -120,7 +120,7 @@ class DoorLink:
         return f"{self.page}#j={Invitation(self.where, self.invitation.secret)}"
 
     @classmethod
-    def read(cls, text: str) -> DoorLink:
+    def read(cls, text: str) -> GatewayLink:
         """Read a whole link, or what stands behind its page; UsageError says what is wrong with it."""
         page, _, behind = text.strip().rpartition("#")
         if behind.startswith("j="):

@@ -21,7 +21,7 @@ SECRET_BYTES = 16
 
 _CHECK_BITS = 12
 _GROUP = 4
-_LETTERS = 28
+_MESSAGES = 28
 """128 bits and 12 of a checksum, five to a letter."""
 
 _WHERE = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
@@ -53,8 +53,8 @@ class Invitation:
 
     def __str__(self) -> str:
         number = int.from_bytes(self.secret, "big") << _CHECK_BITS | _check(self.secret)
-        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:_LETTERS]
-        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, _LETTERS, _GROUP))}"
+        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:_MESSAGES]
+        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, _MESSAGES, _GROUP))}"
 
     @classmethod
     def read(cls, text: str) -> Invitation:
@@ -63,13 +63,13 @@ class Invitation:
         where, slash, code = typed.rpartition("/")
         if not slash or not _WHERE.fullmatch(where):
             raise UsageError("an invitation looks like 192.168.1.20:7711/abcd-efgh-...; copy all of its line")
-        letters = code.replace("-", "").lower().translate(_MISREAD)
-        if len(letters) != _LETTERS:
+        messages = code.replace("-", "").lower().translate(_MISREAD)
+        if len(messages) != _MESSAGES:
             raise UsageError(
-                f"the invitation has {len(letters)} letters behind the /, and {_LETTERS} are needed"
+                f"the invitation has {len(messages)} letters behind the /, and {_MESSAGES} are needed"
             )
         try:
-            number = int.from_bytes(base64.b32decode(letters.upper() + "A==="), "big") >> 4
+            number = int.from_bytes(base64.b32decode(messages.upper() + "A==="), "big") >> 4
         except ValueError:
             raise UsageError("the invitation holds a character that is none of a-z and 2-7") from None
         secret = (number >> _CHECK_BITS).to_bytes(SECRET_BYTES, "big")

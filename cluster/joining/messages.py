@@ -25,10 +25,10 @@ __all__ = [
     "Heard",
     "Said",
     "Trouble",
-    "is_yes",
+    "is_approval",
     "read_said",
     "signed",
-    "yes_message",
+    "approval_message",
 ]
 
 JOINING_VERSION = 1
@@ -116,14 +116,14 @@ class Heard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     kept: Annotated[tuple[bool, ...], Meta(max_length=MAX_DEVICES)] = ()
 
 
-def yes_message(plan: bytes) -> bytes:
+def approval_message(plan: bytes) -> bytes:
     """What an owner's yes to a plan (its digest) signs; it goes to all devices, so no table can invent one."""
     return _YES + plan
 
 
-def is_yes(identity: bytes, plan: bytes, yes: bytes) -> bool:
+def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
     """Whether this is the yes of an identity key to a plan (its digest)."""
-    return _is_genuine(identity, yes_message(plan), yes)
+    return _is_genuine(identity, approval_message(plan), yes)
 
 
 def signed(said: Said, identity: Identity) -> bytes:

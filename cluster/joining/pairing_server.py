@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
-from cluster.joining.messages import JOINING_VERSION, Heard, Said, Trouble, is_yes, read_said
+from cluster.joining.messages import JOINING_VERSION, Heard, Said, Trouble, is_approval, read_said
 from cluster.joining.plan import Plan, commitment, could_be_words, plan_digest, seats_of
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.roster.public_part import PublicPart, read_public_part, roster_of
 from cluster.roster.roster import Roster, RosterError
 
-__all__ = ["Sitting", "Table", "TableKept", "Wanted"]
+__all__ = ["Sitting", "PairingServer", "PairingServerRecord", "Wanted"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
 """Makes the plan of the parts, in the order in which they came, and their commitments by seat."""
@@ -52,7 +52,7 @@ class Sitting(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     kept: bool = False
 
 
-class TableKept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What the table must not forget once an owner has said yes: some may have written the roster down already."""
 
     plan: bytes
@@ -60,7 +60,7 @@ class TableKept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 @dataclass(slots=True)
-class Table:
+class PairingServer:
     """One set-up; `make` makes the plan once all are there."""
 
     meeting: bytes
@@ -74,9 +74,9 @@ class Table:
     _order: tuple[bytes, ...] = ()
 
     @classmethod
-    def again(cls, meeting: bytes, wanted: Wanted, make: PlanOf, kept: TableKept) -> Table:
+    def again(cls, pairing: bytes, wanted: Wanted, make: PlanOf, kept: PairingServerRecord) -> PairingServer:
         """The table as it was when it was last written down."""
-        table = cls(meeting, wanted, make, kept.plan)
+        table = cls(pairing, wanted, make, kept.plan)
         for one in kept.sitting:
             part = read_public_part(one.file)
             table._parts[part.identity], table._sitting[part.identity] = part, one
@@ -84,10 +84,10 @@ class Table:
         return table
 
     @property
-    def to_keep(self) -> TableKept | None:
+    def to_keep(self) -> PairingServerRecord | None:
         """What is to be written down before the next answer leaves; None before the first yes."""
-        said_yes = any(one.yes for one in self._sitting.values())
-        return TableKept(self.plan, tuple(self._sitting.values())) if said_yes else None
+        confirmed_by_user = any(one.yes for one in self._sitting.values())
+        return PairingServerRecord(self.plan, tuple(self._sitting.values())) if confirmed_by_user else None
 
     @property
     def is_agreed(self) -> bool:
@@ -99,7 +99,7 @@ class Table:
         """Whether all have written roster and policy down."""
         return bool(self.plan) and all(one.kept for one in self._sitting.values())
 
-    def hear(self, message: bytes, now_ms: int) -> bytes:
+    def receive(self, message: bytes, now_ms: int) -> bytes:
         """Take one message; what is wrong with it is said, and changes nothing.
 
         An empty one only asks who is there, before a device makes anything.
@@ -175,7 +175,7 @@ class Table:
         """Add what is new to what was said before; an older message takes nothing back."""
         if said.opening and commitment(part.identity, said.opening) != known.commitment:
             return "unreadable"
-        if said.yes and not is_yes(part.identity, plan_digest(self.plan), said.yes):
+        if said.yes and not is_approval(part.identity, plan_digest(self.plan), said.yes):
             return "unreadable"
         self._sitting[part.identity] = Sitting(
             known.file,

@@ -7,17 +7,26 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from cluster.errors import Misbehaviour, PeerError, Refused
-from cluster.joining.messages import JOINING_VERSION, OVER, TROUBLE, Heard, Said, is_yes, signed, yes_message
+from cluster.joining.messages import (
+    JOINING_VERSION,
+    OVER,
+    TROUBLE,
+    Heard,
+    Said,
+    approval_message,
+    is_approval,
+    signed,
+)
 from cluster.joining.plan import ProfileOf, Read, Words, commitment, could_be_words, match_words, read_plan
-from cluster.joining.planning import Begun
+from cluster.joining.planning import PairingSetup
 from cluster.messages.codec import Identity, decode
 from cluster.messages.types import Bytes32, Bytes64
 from cluster.roster.public_part import PublicPart
 
-__all__ = ["Agreed", "Me", "MeetingOver", "NameTaken", "Seat", "read_heard"]
+__all__ = ["Agreed", "Me", "PairingOver", "NameTaken", "Participant", "read_heard"]
 
 
-class MeetingOver(Refused):
+class PairingOver(Refused):
     """Nothing comes of this meeting: all begin anew; where the words differed, with a new invitation."""
 
     def __init__(self, text: str, code: str) -> None:
@@ -52,7 +61,7 @@ class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 @dataclass(slots=True)
-class Seat:
+class Participant:
     """What one device has committed to, seen and said; its opening leaves for one plan, and is stored nowhere."""
 
     meeting: bytes
@@ -67,7 +76,7 @@ class Seat:
     yes: bytes = b""
     refuses: bool = False
     kept: bool = False
-    begun: Begun | None = None
+    begun: PairingSetup | None = None
     """What the first device asked for; None at those that join."""
 
     def __post_init__(self) -> None:
@@ -75,12 +84,12 @@ class Seat:
         self.commitment = self.commitment or commitment(self.me.part.identity, self.opening)
 
     @classmethod
-    def again(cls, meeting: bytes, me: Me, profile_of: ProfileOf, agreed: Agreed) -> Seat:
+    def again(cls, pairing: bytes, me: Me, profile_of: ProfileOf, agreed: Agreed) -> Participant:
         """The seat of a device whose owner's yes is on disk: it only waits for the others'."""
         read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
-        return cls(meeting, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
+        return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
-    def say(self) -> bytes:
+    def send(self) -> bytes:
         """All that there is to say now; the opening is in it once there is a plan."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = Said(
@@ -96,7 +105,7 @@ class Seat:
         )
         return signed(said, self.me.identity)
 
-    def hear(self, answer: bytes) -> None:
+    def receive(self, answer: bytes) -> None:
         """Take the table's state; Refused when it does not go on with us, Misbehaviour when it lies."""
         heard = read_heard(answer)
         if self.heard is not None and heard.wanted != self.heard.wanted:
@@ -135,7 +144,7 @@ class Seat:
         """The owner typed the right words: what is to be written down before `say` says so."""
         assert self.read is not None
         assert self.heard is not None
-        self.yes = self.me.identity.sign(yes_message(self.read.digest))
+        self.yes = self.me.identity.sign(approval_message(self.read.digest))
         return Agreed(self.commitment, self.heard.wanted, self.read.exact, self.yes)
 
     @property
@@ -148,7 +157,7 @@ class Seat:
         return tuple(
             seat.name
             for seat, one in zip(self.read.seats, given, strict=False)
-            if not is_yes(seat.identity, self.read.digest, one)
+            if not is_approval(seat.identity, self.read.digest, one)
         )
 
     @property
@@ -176,5 +185,5 @@ def read_heard(answer: bytes) -> Heard:
         text = TROUBLE[heard.trouble].format(who=who)
         if heard.trouble == "name":
             raise NameTaken(text, heard.names)
-        raise MeetingOver(text, heard.trouble) if heard.trouble in OVER else Refused(text)
+        raise PairingOver(text, heard.trouble) if heard.trouble in OVER else Refused(text)
     return heard

@@ -19,7 +19,7 @@ __all__ = [
     "LEAST_TREASURERS",
     "SET_UPS",
     "TREASURER",
-    "Begun",
+    "PairingSetup",
     "Wish",
     "is_ready",
     "make_plan",
@@ -58,7 +58,7 @@ class Wish:
 
 
 @dataclass(frozen=True, slots=True)
-class Begun:
+class PairingSetup:
     """What the first device knows of the plan before it sees one: the wish, how many come, and its other parties.
 
     Strangers reach the process that makes the plan. One that gave all devices the same wrong plan would show in no

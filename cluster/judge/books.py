@@ -13,9 +13,9 @@ from functools import reduce
 from msgspec import structs
 
 from cluster.records.clocks import SpendsMoved
-from cluster.records.journal import SignedKept, read
+from cluster.records.journal import SignedRecord, read
 from cluster.records.log import Body
-from cluster.records.past import Chain, coin_mark, payee_mark
+from cluster.records.past import RecordLog, coin_mark, payee_mark
 from cluster.records.sources import SpentUnheard
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
@@ -40,7 +40,7 @@ class _Held:
 class Books:
     """What was signed away from each wallet of one node."""
 
-    def __init__(self, chain: Chain) -> None:
+    def __init__(self, chain: RecordLog) -> None:
         self._chain = chain
         self._bookings: dict[bytes, dict[bytes, Booking]] = {}
         self._unheard: dict[bytes, dict[bytes, Booking]] = {}
@@ -49,7 +49,7 @@ class Books:
         self._stands: dict[bytes, Stands] = {}
         self._moves: list[SpendsMoved] = []
 
-    def add(self, kept: SignedKept, wallet_id: bytes) -> None:
+    def add(self, kept: SignedRecord, wallet_id: bytes) -> None:
         """Count what may now be signed; the same spend counts once, whatever it is asked under."""
         booking = self._booking(kept)
         self._bookings.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
@@ -126,7 +126,7 @@ class Books:
         self._stands = {wallet_id: stands(wallet_id) for wallet_id in self._bookings}
         return since
 
-    def needs(self, kept: SignedKept, wallet_id: bytes) -> bool:
+    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
         """Whether a start must read a booking."""
         return wallet_id in self._stands and self._stands[wallet_id](self._booking(kept))
 
@@ -145,7 +145,7 @@ class Books:
 class _Older:
     """Finds the old bookings of a wallet in its chain (`policy.budget.older.Older`)."""
 
-    def __init__(self, chain: Chain, wallet_id: bytes) -> None:
+    def __init__(self, chain: RecordLog, wallet_id: bytes) -> None:
         self._chain = chain
         self._wallet_id = wallet_id
 
@@ -182,7 +182,7 @@ def _booking(kept: Body) -> Booking:
             height=kept.height,
             by_others=True,
         )
-    assert isinstance(kept, SignedKept)  # nothing else has these marks
+    assert isinstance(kept, SignedRecord)  # nothing else has these marks
     return Booking(
         kept.spend_id,
         kept.budget_ms,

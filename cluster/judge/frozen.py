@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeMoved
-from cluster.records.journal import FrozenKept, ThawedKept
+from cluster.records.journal import FrozenRecord, ThawedRecord
 from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from policy.profile.wording import remaining
@@ -48,10 +48,10 @@ class Holds:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
         match entry:
-            case FrozenKept(why=why):
+            case FrozenRecord(why=why):
                 self._own[wallet_id] = why
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)
-            case ThawedKept():
+            case ThawedRecord():
                 self._own.pop(wallet_id, None)
             case FreezeHeard():
                 hold = Hold(entry.freeze_id, entry.issuer, entry.heard_ms, entry.until_ms, entry.sure)

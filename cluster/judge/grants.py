@@ -16,7 +16,7 @@ from nacl.signing import VerifyKey
 
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Bytes32, Millis
-from cluster.records.journal import GrantKept, GrantRevoked
+from cluster.records.journal import GrantRecord, GrantRevoked
 from cluster.records.log import Body
 from curve import tagged_hash
 from policy.judging.grants import Grant
@@ -97,7 +97,7 @@ class Grants:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take a record into account; ValueError for a grant that this node's owner did not sign, or not like this."""
         match entry:
-            case GrantKept(grant=exact, signature=signature):
+            case GrantRecord(grant=exact, signature=signature):
                 kept = self._read(exact, signature)
                 if kept.wallet_id != wallet_id or kept.grant.id in self._known:
                     raise ValueError("the grant is another wallet's, or stands here twice")

@@ -14,9 +14,16 @@ from cluster.judge.judgement import NOTHING_SAID
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
-from cluster.messages.codec import Letter, open_inner
+from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import Kind
-from cluster.records.journal import FrozenKept, JudgedKept, RequestKept, SignedKept, ThawedKept, read
+from cluster.records.journal import (
+    FrozenRecord,
+    JudgedRecord,
+    RequestRecord,
+    SignedRecord,
+    ThawedRecord,
+    read,
+)
 from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import understand
@@ -31,7 +38,7 @@ __all__ = ["history_of"]
 class _Request:
     """One request as it came: its letter, when, and whether the wallet was frozen then."""
 
-    letter: Letter
+    letter: Message
     at_ms: int
     frozen: str
 
@@ -53,12 +60,12 @@ def history_of(
             if record.wallet_id != wallet.wallet_id:
                 continue
             match entry:
-                case RequestKept(request=request):
-                    letter = open_inner(request, Kind.REQUEST)
-                    requests.append(_Request(letter, entry.at_ms, judge.frozen(wallet.wallet_id)))
-                case JudgedKept(request_id=request_id, decision=decision):
+                case RequestRecord(request=request):
+                    message = open_inner(request, Kind.REQUEST)
+                    requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
+                case JudgedRecord(request_id=request_id, decision=decision):
                     said.setdefault(request_id, Outcome(decision))
-                case SignedKept(request_id=request_id):
+                case SignedRecord(request_id=request_id):
                     signed.add(request_id)
                 case _:
                     pass
@@ -73,7 +80,7 @@ def history_of(
 def _event(one: _Request, wallet: Wallet, judge: PolicyJudge, said: Outcome, *, signed: bool) -> Event:
     subject = understand(wallet, one.letter)
     # A wallet that is frozen now was not always; what it was then counts.
-    was = FrozenKept(one.at_ms, one.frozen) if one.frozen else ThawedKept(one.at_ms)
+    was = FrozenRecord(one.at_ms, one.frozen) if one.frozen else ThawedRecord(one.at_ms)
     judge.apply(was, wallet.wallet_id)
     facts = judge.facts(subject, NOTHING_SAID, Now(one.at_ms, one.at_ms))
     return Event(subject.request_id.hex(), one.at_ms, facts, said, signed)

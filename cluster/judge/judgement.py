@@ -15,12 +15,12 @@ from cluster.judge.chain_news import ChainNews
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.profiles import Profiles
-from cluster.judge.shadow import ShadowWord
+from cluster.judge.shadow import ShadowVerdict
 from cluster.judge.swaps import SwapBook
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import SignedKept
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import SignedRecord
 from cluster.records.log import Body
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -57,7 +57,7 @@ class Judgement(Struct, frozen=True):
     grant: bytes = b""
     intent: bytes = b""
     height: int | None = None
-    shadow: ShadowWord | None = None
+    shadow: ShadowVerdict | None = None
     chain: ChainFacts | None = None
 
     @classmethod
@@ -88,7 +88,7 @@ class Judgement(Struct, frozen=True):
         return tuple(tag for tag, _ in self.conditions.faults(quorum))
 
 
-class OwnerWord(Struct, frozen=True):
+class OwnerReply(Struct, frozen=True):
     """The owner's answer to a spend: when by the policy clock, and whether with the asking device's number.
 
     `unlocked` says that it came without the passphrase, from an unlocked terminal.
@@ -100,7 +100,7 @@ class OwnerWord(Struct, frozen=True):
     unlocked: bool = False
 
 
-class PersonWord(Struct, frozen=True):
+class PersonReply(Struct, frozen=True):
     """What a person (identity key, 32 bytes) signed about a spend, and when that came by the policy clock."""
 
     identity: bytes
@@ -111,8 +111,8 @@ class PersonWord(Struct, frozen=True):
 class Words(Struct, frozen=True):
     """All that was said of one spend at this node, and since when (on the policy clock) it waits, if it does."""
 
-    owner: OwnerWord | None = None
-    people: tuple[PersonWord, ...] = ()
+    owner: OwnerReply | None = None
+    people: tuple[PersonReply, ...] = ()
     waiting_since_ms: int | None = None
 
 
@@ -140,7 +140,7 @@ class Judge(Protocol):
     def fits_again(self, subject: Subject, now: Now) -> bool:
         """Whether the same payment, of other coins, would be judged no worse after this one."""
 
-    def book(self, kept: SignedKept, wallet_id: bytes) -> None:
+    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
         """Count what may now be signed against the budgets; the same spend counts once."""
 
     def budget_time(self, now: Now) -> int:
@@ -177,7 +177,7 @@ class Judge(Protocol):
     def choose(self, now: Now) -> Mapping[bytes, int]:
         """Find which bookings the next snapshot lets stand; since when those are all of each wallet."""
 
-    def needs(self, kept: SignedKept, wallet_id: bytes) -> bool:
+    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
         """Whether a start must read a booking, once it is chosen what stands."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -189,7 +189,7 @@ class Judge(Protocol):
     def clock_entry(self, now: Now) -> Body | None:
         """What is to be written down of the clock now; to be asked again until there is nothing."""
 
-    def recovery_entry(self, now: Now) -> RecoveredKept | None:
+    def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """What to remember when the time is confirmed for the first time after a recovery."""
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from cluster.records.journal import PolicyKept, PolicyListsKept
+from cluster.records.journal import PolicyListsRecord, PolicyRecord
 
 __all__ = ["Earlier", "dated", "listed_in"]
 
@@ -21,9 +21,9 @@ def dated(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tupl
     return tuple(order), bytes(places)
 
 
-def listed_in(kept: PolicyKept, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
+def listed_in(kept: PolicyRecord, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
     """The dates that a record holds; `scripts` gives all that stand in the lists of its profile."""
-    return _Many(kept, scripts()) if isinstance(kept, PolicyListsKept) else dict(kept.listed)
+    return _Many(kept, scripts()) if isinstance(kept, PolicyListsRecord) else dict(kept.listed)
 
 
 class _Many(Mapping[bytes, int]):
@@ -31,7 +31,7 @@ class _Many(Mapping[bytes, int]):
 
     __slots__ = ("_kept", "_order")
 
-    def __init__(self, kept: PolicyListsKept, scripts: Iterable[bytes]) -> None:
+    def __init__(self, kept: PolicyListsRecord, scripts: Iterable[bytes]) -> None:
         self._kept = kept
         self._order = sorted(scripts)
 

@@ -14,18 +14,18 @@ from cluster.judge.books import Books
 from cluster.judge.chain_news import ChainNews, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerWord, Words
+from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerReply, Words
 from cluster.judge.listed import Earlier
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
 from cluster.judge.swaps import SwapBook
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
-from cluster.records.clocks import BootKept, ClockKept, HourKept, RecoveredKept, SpendsMoved
-from cluster.records.journal import GrantKept, GrantRevoked, PolicyKept, SignedKept
+from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
+from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
-from cluster.records.past import Chain
-from cluster.records.snapshots import SnapshotKept
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import SpentUnheard
 from cluster.requests.intents import intended
 from cluster.requests.subject import Subject
@@ -54,7 +54,7 @@ NO_RESCUE = "request-no-rescue"
 class PolicyJudge:
     """Judges by the profile in force, with the budgets, the clock and the freezes of one node."""
 
-    def __init__(self, roster: Roster, me: bytes, read: ReadPolicy, chain: Chain) -> None:
+    def __init__(self, roster: Roster, me: bytes, read: ReadPolicy, chain: RecordLog) -> None:
         """`me` is this node's identity key (32 bytes), `read` types the texts of a profile, `chain` finds records."""
         self._roster = roster
         self._me = me
@@ -85,9 +85,9 @@ class PolicyJudge:
         self.holds.apply(entry, wallet_id)
         self.swaps.apply(entry, wallet_id)
         match entry:
-            case PolicyKept():
+            case PolicyRecord():
                 self.profiles.apply(entry, wallet_id)
-            case RecoveredKept(at_ms=at_ms, confirmed=confirmed):
+            case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 # Until it is confirmed it is the wall clock's, which may lie years behind, or ahead.
                 guessed_ms = max(self._exhausted_ms or 0, at_ms, self._last_ms or 0)
                 self._exhausted_ms = at_ms if confirmed else guessed_ms
@@ -96,14 +96,14 @@ class PolicyJudge:
                 # Unconfirmed it is the wall clock's, which must end no freeze and no cooldown.
                 if confirmed or self._last_ms is None:
                     self._last_ms = max(self._last_ms or 0, at_ms)
-            case ClockKept(policy_ms=policy_ms):
+            case ClockRecord(policy_ms=policy_ms):
                 self._last_ms = max(self._last_ms or 0, policy_ms)
                 # No window passes yet; and a snapshot forgets the times before this one.
                 if self._recovery_open:
                     self._exhausted_ms = max(self._exhausted_ms or 0, policy_ms)
-            case HourKept():
+            case HourRecord():
                 self._hour = Hour(entry.ahead_ms, entry.bound_ms, entry.by_peers)
-            case SignedKept(budget_ms=budget_ms) | SpentUnheard(budget_ms=budget_ms):
+            case SignedRecord(budget_ms=budget_ms) | SpentUnheard(budget_ms=budget_ms):
                 self._last_ms = max(self._last_ms or 0, budget_ms)
                 if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
                     self._to_note = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
@@ -113,11 +113,11 @@ class PolicyJudge:
                 self._to_note = None
                 self._in_doubt_ms = entry.since_ms if entry.by_ms is None else None
                 self._books.move(entry)
-            case GrantKept() | GrantRevoked():
+            case GrantRecord() | GrantRevoked():
                 self.grants.apply(entry, wallet_id)
-            case BootKept(at_ms=at_ms):
+            case BootRecord(at_ms=at_ms):
                 self._last_ms = self._last_ms if self._last_ms is not None else at_ms
-            case SnapshotKept():
+            case SnapshotRecord():
                 self._books.put_away(entry.booked)
             case _:
                 pass
@@ -154,11 +154,11 @@ class PolicyJudge:
             self._to_note = SpendsMoved(now.wall_ms, self._in_doubt_ms, before_ms, by_ms)
         self._written_ms = 0  # so that the confirmed time is written down at once
 
-    def recovery_entry(self, now: Now) -> RecoveredKept | None:
+    def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """The end of a recovery whose time was never confirmed before: from here on its windows begin to pass."""
         if not self._recovery_open or self.clock_in_doubt:
             return None
-        return RecoveredKept(self.budget_time(now), confirmed=True)
+        return RecoveredRecord(self.budget_time(now), confirmed=True)
 
     def reading(self, now: Now) -> ClockReading:
         """The hour at this moment, as judgements are given it."""
@@ -176,7 +176,7 @@ class PolicyJudge:
         """Whether peers said that the hour is right, and nothing has happened to it since."""
         return self._clock is not None and self._clock.vouched and not self._clock.in_doubt
 
-    def clock_entry(self, now: Now) -> ClockKept | HourKept | SpendsMoved | None:
+    def clock_entry(self, now: Now) -> ClockRecord | HourRecord | SpendsMoved | None:
         """What was signed in doubt, the hour when it was confirmed anew, and now and then the policy's time."""
         if self._to_note is not None:
             return self._to_note
@@ -184,11 +184,11 @@ class PolicyJudge:
         assert self._clock is not None  # budget_time made it
         hour = self._clock.hour
         if hour != self._hour and hour.bound_ms is not None:
-            return HourKept(now.wall_ms, hour.ahead_ms, hour.bound_ms, hour.by_peers)
+            return HourRecord(now.wall_ms, hour.ahead_ms, hour.bound_ms, hour.by_peers)
         if policy_ms - self._written_ms < CLOCK_EVERY_MS:
             return None
         self._written_ms = policy_ms
-        return ClockKept(now.wall_ms, policy_ms)
+        return ClockRecord(now.wall_ms, policy_ms)
 
     def budget_time(self, now: Now) -> int:
         """The time, in ms, at which a spend signed now is booked."""
@@ -364,7 +364,7 @@ class PolicyJudge:
         grants = frozenset(kept.grant.id for kept in self.grants.all)
         return self._books.choose(self._looks_back_to, grants, self.budget_time(now))
 
-    def needs(self, kept: SignedKept, wallet_id: bytes) -> bool:
+    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
         """Whether a start must read a booking, once it is chosen what stands."""
         return self._books.needs(kept, wallet_id)
 
@@ -375,12 +375,12 @@ class PolicyJudge:
         windows = [window for profile in profiles if profile is not None for window in profile.windows]
         return min((window.start_ms(now_ms, in_doubt=True) for window in windows), default=now_ms)
 
-    def book(self, kept: SignedKept, wallet_id: bytes) -> None:
+    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
         """Count what may now be signed; the same spend counts once, whatever it is asked under."""
         self._books.add(kept, wallet_id)
 
 
-def _owner_said(word: OwnerWord | None, ahead_ms: int) -> OwnerSaid | None:
+def _owner_said(word: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
     """The owner's answer as a judgement counts it: by the hour, not by the policy's time."""
     if word is None:
         return None

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from cluster.judge.listed import dated, listed_in
 from cluster.messages.kinds import NO_ID
-from cluster.records.journal import PolicyKept, PolicyListsKept
+from cluster.records.journal import PolicyListsRecord, PolicyRecord
 from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Diff, Direction, compare
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -68,18 +68,18 @@ class Profiles:
         """`network` is the only one whose profiles may be put in force here."""
         self._read = read
         self._network = network
-        self._kept: dict[bytes, PolicyKept] = {}
+        self._kept: dict[bytes, PolicyRecord] = {}
         self._typed: dict[bytes, Profile] = {}
         self._listed: dict[bytes, Mapping[bytes, int]] = {}
         self._floor = 0
 
-    def apply(self, kept: PolicyKept, wallet_id: bytes) -> None:
+    def apply(self, kept: PolicyRecord, wallet_id: bytes) -> None:
         """A record of this node's own; only the newest of a wallet id is read, and only when it is needed."""
         self._kept[wallet_id] = kept
         self._typed.pop(wallet_id, None)
         self._listed.pop(wallet_id, None)
 
-    def supersede(self, kept: PolicyKept) -> None:
+    def supersede(self, kept: PolicyRecord) -> None:
         """For a profile in force that cannot be read, where no other is known: only its version still counts."""
         self._floor = kept.version
 
@@ -96,7 +96,7 @@ class Profiles:
     # What holds.
 
     @property
-    def kept(self) -> Mapping[bytes, PolicyKept]:
+    def kept(self) -> Mapping[bytes, PolicyRecord]:
         """The newest record of each wallet id that has a profile."""
         return self._kept
 
@@ -106,7 +106,7 @@ class Profiles:
             return wallet_id
         return NO_WALLET if NO_WALLET in self._kept else None
 
-    def in_force(self, wallet_id: bytes) -> PolicyKept | None:
+    def in_force(self, wallet_id: bytes) -> PolicyRecord | None:
         """The record that holds for a wallet."""
         place = self.place(wallet_id)
         return None if place is None else self._kept[place]
@@ -178,13 +178,13 @@ class Profiles:
         known = {digest: one for kept in self._kept.values() for digest, one in texts_of(kept).payees}
         return tuple({**known, **dict(texts.payees)}.items())
 
-    def adopt(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyKept:
+    def adopt(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyRecord:
         """Put a profile in force, whatever it changes; who may is asked before. Returns the record to keep."""
         kept = self.entry_of(texts, wallet_id, at_ms=at_ms, policy_ms=policy_ms)
         self.apply(kept, wallet_id)
         return kept
 
-    def entry_of(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyKept:
+    def entry_of(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyRecord:
         """The record that puts a profile in force."""
         profile, lists = self.read_whole(texts), self.lists_of(texts)
         before = self.listed_since(wallet_id)
@@ -195,10 +195,10 @@ class Profiles:
             return before.get(script, listed_ms)
 
         scripts = sorted(profile.listed_scripts)
-        make: Callable[..., PolicyKept] = PolicyKept
+        make: Callable[..., PolicyRecord] = PolicyRecord
         if lists:
             dates, places = dated(scripts, since)
-            make = partial(PolicyListsKept, payees=lists, dates=dates, places=places)
+            make = partial(PolicyListsRecord, payees=lists, dates=dates, places=places)
         return make(
             at_ms=at_ms,
             version=self.next_version(wallet_id),
@@ -217,6 +217,6 @@ class Profiles:
         return self._typed[place]
 
 
-def texts_of(kept: PolicyKept) -> Texts:
+def texts_of(kept: PolicyRecord) -> Texts:
     """The texts that a record holds, with their lists."""
-    return Texts(kept.text, kept.base, kept.payees if isinstance(kept, PolicyListsKept) else NO_PAYEES)
+    return Texts(kept.text, kept.base, kept.payees if isinstance(kept, PolicyListsRecord) else NO_PAYEES)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from cluster.judge.profiles import ReadPolicy
 from cluster.messages.kinds import MAX_CODES, Decision
 from cluster.records.log import NO_WALLET, Body
-from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
+from cluster.records.shadows import ShadowEnded, ShadowListsRecord, ShadowRecord, ShadowSaid
 from policy.judging.facts import Facts
 from policy.judging.judge import judge
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -25,7 +25,7 @@ FAILED = "shadow-failed"
 
 
 @dataclass(frozen=True, slots=True)
-class ShadowWord:
+class ShadowVerdict:
     """What the draft would have said where the policy in force says something else."""
 
     decision: Decision
@@ -47,13 +47,13 @@ class Drafting:
     wallet_id: bytes = NO_WALLET
     payees: PayeeLists = NO_PAYEES
 
-    def entry(self, at_ms: int) -> ShadowKept | ShadowEnded:
+    def entry(self, at_ms: int) -> ShadowRecord | ShadowEnded:
         """The record of it."""
         if not self.text:
             return ShadowEnded(at_ms)
         if self.payees:
-            return ShadowListsKept(at_ms, self.text, self.base, self.payees)
-        return ShadowKept(at_ms, self.text, self.base)
+            return ShadowListsRecord(at_ms, self.text, self.base, self.payees)
+        return ShadowRecord(at_ms, self.text, self.base)
 
 
 class Shadow:
@@ -62,7 +62,7 @@ class Shadow:
     def __init__(self, read: ReadPolicy) -> None:
         """Nothing is in the shadow yet."""
         self._read = read
-        self._kept: dict[bytes, ShadowKept] = {}
+        self._kept: dict[bytes, ShadowRecord] = {}
         self._typed: dict[bytes, Profile] = {}
         self._known: dict[bytes, set[tuple[bytes, int, int]]] = {}
         self._said: dict[bytes, list[ShadowSaid]] = {}
@@ -72,7 +72,7 @@ class Shadow:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Take one of the node's records into account; a new draft begins with nothing said."""
         match entry:
-            case ShadowKept():
+            case ShadowRecord():
                 self._forget(wallet_id)
                 self._kept[wallet_id] = entry
             case ShadowEnded():
@@ -95,7 +95,7 @@ class Shadow:
     # What there is.
 
     @property
-    def drafts(self) -> dict[bytes, ShadowKept]:
+    def drafts(self) -> dict[bytes, ShadowRecord]:
         """The drafts by wallet id; under 32 zero bytes the one for all wallets without their own."""
         return dict(self._kept)
 
@@ -112,7 +112,7 @@ class Shadow:
 
     # Judging.
 
-    def look(self, request_id: bytes, wallet_id: bytes, said: Decision, facts: Facts) -> ShadowWord | None:
+    def look(self, request_id: bytes, wallet_id: bytes, said: Decision, facts: Facts) -> ShadowVerdict | None:
         """What the draft says where that differs and is not on record yet; never raises."""
         place = self._place(wallet_id)
         if place is None:
@@ -133,14 +133,16 @@ class Shadow:
     def _draft(self, place: bytes) -> Profile:
         if place not in self._typed:
             kept = self._kept[place]
-            lists = kept.payees if isinstance(kept, ShadowListsKept) else NO_PAYEES
+            lists = kept.payees if isinstance(kept, ShadowListsRecord) else NO_PAYEES
             self._typed[place] = self._read(kept.text, kept.base, lists)
         return self._typed[place]
 
-    def _word(self, place: bytes, said: Decision, facts: Facts) -> ShadowWord:
+    def _word(self, place: bytes, said: Decision, facts: Facts) -> ShadowVerdict:
         try:
             found = judge(self._draft(place), facts)
-            return ShadowWord(Decision(int(found.outcome)), said, found.codes[:MAX_CODES])
+            return ShadowVerdict(Decision(int(found.outcome)), said, found.codes[:MAX_CODES])
         except Exception as fault:
             # The kind of the fault alone: its text may be anything.
-            return ShadowWord(Decision.REFUSE, said, (FAILED,), f"the draft failed ({type(fault).__name__})")
+            return ShadowVerdict(
+                Decision.REFUSE, said, (FAILED,), f"the draft failed ({type(fault).__name__})"
+            )

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from cluster.records.journal import read
 from cluster.records.log import Body
-from cluster.records.past import Chain, invoice_mark, swaps_mark
-from cluster.records.snapshots import SnapshotKept
-from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.records.past import RecordLog, invoice_mark, swaps_mark
+from cluster.records.snapshots import SnapshotRecord
+from cluster.records.swaps import SwapLocked, SwapRecord
 from policy.judging.facts import Facts
 from policy.judging.swapping import ended_swaps
 from taproot import OutPoint, Spend
@@ -18,18 +18,18 @@ from taproot.swaps import write_swap
 class SwapBook:
     """See the module."""
 
-    def __init__(self, chain: Chain) -> None:
+    def __init__(self, chain: RecordLog) -> None:
         self._chain = chain
         self._recent: dict[bytes, list[tuple[bytes, Body]]] = {}
         self._open: dict[bytes, dict[bytes, SwapLocked]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
-        if isinstance(entry, SnapshotKept):
+        if isinstance(entry, SnapshotRecord):
             self._recent.clear()
-        if isinstance(entry, SwapKept | SwapLocked):
+        if isinstance(entry, SwapRecord | SwapLocked):
             self._recent.setdefault(invoice_mark(entry.payment_hash), []).append((wallet_id, entry))
-        if isinstance(entry, SwapKept):
+        if isinstance(entry, SwapRecord):
             self._recent.setdefault(swaps_mark(wallet_id), []).append((wallet_id, entry))
         if isinstance(entry, SwapLocked):
             held = self._open.setdefault(wallet_id, {})
@@ -38,7 +38,7 @@ class SwapBook:
             if entry.timeout >= held.get(entry.payment_hash, entry).timeout:
                 held[entry.payment_hash] = entry
 
-    def needs(self, entry: SwapKept | SwapLocked, wallet_id: bytes) -> bool:
+    def needs(self, entry: SwapRecord | SwapLocked, wallet_id: bytes) -> bool:
         """Whether a start must read it."""
         return self._open.get(wallet_id, {}).get(entry.payment_hash) == entry
 
@@ -59,7 +59,7 @@ class SwapBook:
 
     def terms_of(self, wallet_id: bytes) -> Iterator[bytes]:
         """Of every swap of a wallet, the newest first."""
-        return (one.terms for _, one in self._marked(swaps_mark(wallet_id)) if isinstance(one, SwapKept))
+        return (one.terms for _, one in self._marked(swaps_mark(wallet_id)) if isinstance(one, SwapRecord))
 
     def news_in(self, facts: Facts, wallet_id: bytes, at_ms: int, *, is_signed: bool) -> list[Body]:
         """What of a spend's swaps is not written down yet."""
@@ -68,8 +68,8 @@ class SwapBook:
         for _, swap in facts.spend.swaps:
             hashed, terms = swap.invoice.payment_hash, write_swap(swap)
             known = [one for whose, one in self._marked(invoice_mark(hashed)) if whose == wallet_id]
-            if terms not in (one.terms for one in known if isinstance(one, SwapKept)):
-                news.append(SwapKept(at_ms, hashed, terms))
+            if terms not in (one.terms for one in known if isinstance(one, SwapRecord)):
+                news.append(SwapRecord(at_ms, hashed, terms))
             locked = ((one.timeout, one.outpoints) for one in known if isinstance(one, SwapLocked))
             if is_signed and (swap.timeout, coins) not in locked:
                 news.append(SwapLocked(at_ms, hashed, swap.timeout, coins, tuple(sorted(ended_swaps(facts)))))

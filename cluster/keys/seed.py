@@ -15,7 +15,7 @@ from mnemonic import Mnemonic
 from nacl.bindings import crypto_scalarmult_base
 from nacl.signing import SigningKey
 
-from cluster.keys.seed_phrase import SeedWords
+from cluster.keys.seed_phrase import SeedPhrase
 from cluster.messages.types import LISTED_KEYS
 from curve import SecretScalar, lone_child
 
@@ -64,12 +64,12 @@ class Seed(_Redacted):
 
     @classmethod
     def from_words(cls, text: str) -> Seed:
-        """Read 24 words, as `SeedWords` does.
+        """Read 24 words, as `SeedPhrase` does.
 
         Raises:
             SeedWordsError: another number of words, a word not on the list (by its place), a bad checksum.
         """
-        words = SeedWords()
+        words = SeedPhrase()
         words.read(text)
         return cls(words.entropy())
 

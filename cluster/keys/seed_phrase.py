@@ -8,7 +8,7 @@ from mnemonic import Mnemonic
 
 from cluster.errors import UsageError
 
-__all__ = ["WORD_COUNT", "SeedWords", "SeedWordsError"]
+__all__ = ["WORD_COUNT", "SeedPhrase", "SeedWordsError"]
 
 WORD_COUNT = 24
 """How many BIP 39 words say a seed."""
@@ -21,7 +21,7 @@ class SeedWordsError(UsageError):
     """The words are not a seed; the text names the place of the bad word, never the words."""
 
 
-class SeedWords:
+class SeedPhrase:
     """The words of one sheet, as far as they have been read, each at its place."""
 
     __slots__ = ("_found", "_language", "_named")
@@ -32,7 +32,7 @@ class SeedWords:
         self._language = Mnemonic("english")
 
     def __repr__(self) -> str:
-        return "SeedWords(…)"
+        return "SeedPhrase(…)"
 
     @property
     def next(self) -> int:

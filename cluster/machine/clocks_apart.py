@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from statistics import median_low
 
 from cluster.machine.step import Now
-from cluster.machine.turn import LETTER_LIFE_MS
+from cluster.machine.turn import MESSAGE_LIFE_MS
 
 __all__ = ["Apart", "OtherClocks", "apart", "apart_words"]
 
@@ -27,7 +27,7 @@ class OtherClocks:
     def __init__(self) -> None:
         self._heard: dict[bytes, tuple[int, int]] = {}
 
-    def hear(self, who: bytes, clock_ms: int, now: Now) -> None:
+    def receive(self, who: bytes, clock_ms: int, now: Now) -> None:
         """Somebody (identity key) says what time it is."""
         self._heard[who] = clock_ms, now.monotonic_ms
 
@@ -61,7 +61,7 @@ class Apart:
 
 def apart(ahead_ms: Mapping[str, int]) -> Apart:
     """Which clocks are wrong, by how far each other is ahead of this one: this one, if most others say so."""
-    wrong = {name: ms for name, ms in ahead_ms.items() if abs(ms) > LETTER_LIFE_MS}
+    wrong = {name: ms for name, ms in ahead_ms.items() if abs(ms) > MESSAGE_LIFE_MS}
     if 2 * len(wrong) > len(ahead_ms):
         return Apart(-median_low(wrong.values()), tuple(wrong))
     return Apart(others=wrong)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, open_letter
-from cluster.messages.kinds import NO_ID, Kind, SignedLetter
-from cluster.records.journal import ComplaintKept
+from cluster.messages.codec import BadMessage, open_message
+from cluster.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.records.journal import ComplaintRecord
 from cluster.roster.roster import Roster
 
 MAX_WRITTEN = 16
@@ -35,7 +35,7 @@ class Complaints:
         self.counts: dict[tuple[bytes, str], int] = {}
         self.dropped: dict[tuple[bytes, str], int] = {}
 
-    def add(self, about: bytes, code: str, turn: Turn, proof: tuple[SignedLetter, ...] = ()) -> None:
+    def add(self, about: bytes, code: str, turn: Turn, proof: tuple[SignedMessage, ...] = ()) -> None:
         """Count a bad letter; the first complaint of its kind about somebody known is remembered, with its proof."""
         known = bool(self._roster.role_of(about))
         key = (about if known else NO_ID, code)
@@ -47,15 +47,15 @@ class Complaints:
             return
         written = sum(1 for who, _ in self.counts if who == about)
         if known and self.counts[key] == 1 and written <= MAX_WRITTEN:
-            turn.note(ComplaintKept(turn.now.wall_ms, about, code, proof))
+            turn.store(ComplaintRecord(turn.now.wall_ms, about, code, proof))
 
 
-def proof_in(sender: bytes, letter: bytes, signature: bytes, code: str) -> tuple[SignedLetter, ...]:
+def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
     """A coordinator's letter that is wrong in itself may prove it a liar; others prove nothing."""
     if code in TIMELY:
         return ()
     try:
-        opened = open_letter(letter, signature, sender)
-    except BadLetter:
+        opened = open_message(message, signature, sender)
+    except BadMessage:
         return ()
     return (opened.signed,) if opened.header.kind in {Kind.ORDER, Kind.FINAL} else ()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter, header_of
+from cluster.messages.codec import Message, header_of
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.offline import BundleAsk, BundleTold, Outcome
 
@@ -25,12 +25,12 @@ class Courier:
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
         self._told = {one: None for one in coordinators if maker in {None, one}}
         for coordinator in self._told:
-            turn.tell(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
+            turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
 
-    def hear(self, letter: Letter, told: BundleTold) -> None:
+    def receive(self, message: Message, told: BundleTold) -> None:
         """A coordinator's word on this errand, or on an earlier one."""
-        if letter.header.session_id == self.errand and letter.header.sender in self._told:
-            self._told[letter.header.sender] = told
+        if message.header.session_id == self.errand and message.header.sender in self._told:
+            self._told[message.header.sender] = told
 
     @property
     def told(self) -> BundleTold | None:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.messages.codec import BadLetter
+from cluster.messages.codec import BadMessage
 from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.wallets.scheme import KeygenTrouble
 
-_SENSELESS = (ValueError, LookupError, StopIteration, BadLetter, BadRequest, KeygenTrouble)
+_SENSELESS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest, KeygenTrouble)
 
 
 @contextmanager

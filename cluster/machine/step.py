@@ -58,8 +58,8 @@ class Step(Struct, frozen=True):
     `notify` is shown with it. `wake_at_ms` is on the monotonic clock; None means that nothing is due.
     """
 
-    remember: tuple[Record, ...] = ()
-    say: tuple[Outgoing, ...] = ()
+    store: tuple[Record, ...] = ()
+    send: tuple[Outgoing, ...] = ()
     ask: tuple[Question, ...] = ()
     notify: tuple[Notice, ...] = ()
     wake_at_ms: int | None = None

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from cluster.machine.step import Notice, Now, Outgoing, Question, Step
-from cluster.messages.codec import Letter, Mouth
-from cluster.messages.kinds import NO_ID, Body, Kind, SignedLetter
+from cluster.messages.codec import Message, MessageSigner
+from cluster.messages.kinds import NO_ID, Body, Kind, SignedMessage
 from cluster.records.journal import note
 from cluster.records.log import NO_WALLET, Head, Record
 from cluster.records.log import Body as Entry
 from curve import tagged_hash
 
-LETTER_LIFE_MS = 60_000
+MESSAGE_LIFE_MS = 60_000
 """How long an ordinary letter is good for."""
 
 Apply = Callable[[Entry, bytes], None]
@@ -58,7 +58,7 @@ class Turn:
         now: Now,
         entropy: bytes,
         head: Head,
-        mouth: Mouth,
+        message_signer: MessageSigner,
         lineage: int = 0,
         apply: Apply = _changes_nothing,
         coordinators: tuple[bytes, ...] = (),
@@ -71,10 +71,10 @@ class Turn:
         self.coordinators = coordinators
         self._entropy = entropy
         self._draws = 0
-        self._mouth = mouth
+        self._message_signer = message_signer
         self._apply = apply
-        self._remember: list[Record] = []
-        self._say: list[Outgoing] = []
+        self._store: list[Record] = []
+        self._send: list[Outgoing] = []
         self._ask: list[Question] = []
         self._notify: list[Notice] = []
 
@@ -83,14 +83,14 @@ class Turn:
         self._draws += 1
         return tagged_hash("assent/turn/random", self._entropy, self._draws.to_bytes(4, "big"))
 
-    def note(self, body: Entry, wallet_id: bytes = NO_WALLET) -> None:
+    def store(self, body: Entry, wallet_id: bytes = NO_WALLET) -> None:
         """Let this change the state, and remember it before anything of this step is said."""
         record = note(body, wallet_id)
-        self._remember.append(record)
+        self._store.append(record)
         self.head = self.head.after([record])
         self._apply(body, wallet_id)
 
-    def tell(
+    def send(
         self,
         kind: Kind,
         addressee: bytes,
@@ -99,10 +99,10 @@ class Turn:
         wallet_id: bytes = NO_ID,
         request_id: bytes = NO_ID,
         session_id: bytes = NO_ID,
-        life_ms: int = LETTER_LIFE_MS,
+        life_ms: int = MESSAGE_LIFE_MS,
     ) -> Outgoing:
         """Say this once the records are committed; returns the letter as it will leave."""
-        signed = self._mouth.say(
+        signed = self._message_signer.send(
             kind,
             addressee,
             body,
@@ -112,10 +112,10 @@ class Turn:
             expires_at_ms=self.now.wall_ms + life_ms,
         )
         outgoing = Outgoing(addressee, signed.letter, signed.signature)
-        self._say.append(outgoing)
+        self._send.append(outgoing)
         return outgoing
 
-    def tell_of(
+    def send_about(
         self,
         about: About,
         kind: Kind,
@@ -123,10 +123,10 @@ class Turn:
         body: Body,
         *,
         session_id: bytes = NO_ID,
-        life_ms: int = LETTER_LIFE_MS,
+        life_ms: int = MESSAGE_LIFE_MS,
     ) -> Outgoing:
         """Say this about a request."""
-        return self.tell(
+        return self.send(
             kind,
             addressee,
             body,
@@ -144,29 +144,29 @@ class Turn:
         body: Body,
         *,
         session_id: bytes = NO_ID,
-        life_ms: int = LETTER_LIFE_MS,
-    ) -> SignedLetter:
+        life_ms: int = MESSAGE_LIFE_MS,
+    ) -> SignedMessage:
         """Sign a letter that goes inside another, and does not leave by itself."""
-        self.tell_of(about, kind, addressee, body, session_id=session_id, life_ms=life_ms)
-        written = self._say.pop()
-        return SignedLetter(written.letter, written.signature)
+        self.send_about(about, kind, addressee, body, session_id=session_id, life_ms=life_ms)
+        written = self._send.pop()
+        return SignedMessage(written.letter, written.signature)
 
-    def packed(self, speak: Callable[[], object]) -> tuple[SignedLetter, ...]:
+    def packed(self, speak: Callable[[], object]) -> tuple[SignedMessage, ...]:
         """What is said while `speak` runs goes into a bundle, and not onto the wire."""
-        before = len(self._say)
+        before = len(self._send)
         speak()
-        self._say, said = self._say[:before], self._say[before:]
-        return tuple(SignedLetter(one.letter, one.signature) for one in said)
+        self._send, said = self._send[:before], self._send[before:]
+        return tuple(SignedMessage(one.letter, one.signature) for one in said)
 
-    def reply(self, letter: Letter, kind: Kind, body: Body) -> Outgoing:
+    def reply(self, message: Message, kind: Kind, body: Body) -> Outgoing:
         """Say this to the sender of a letter, about what the letter is about."""
-        header = letter.header
-        return self.tell_of(header, kind, header.sender, body, session_id=header.session_id)
+        header = message.header
+        return self.send_about(header, kind, header.sender, body, session_id=header.session_id)
 
     @property
-    def noted(self) -> tuple[Record, ...]:
+    def stored(self) -> tuple[Record, ...]:
         """What is to be remembered so far."""
-        return tuple(self._remember)
+        return tuple(self._store)
 
     def ask(self, question: Question) -> None:
         """Put this to the owner."""
@@ -178,6 +178,4 @@ class Turn:
 
     def step(self, wake_at_ms: int | None) -> Step:
         """The Step of this event; `wake_at_ms` is on the monotonic clock."""
-        return Step(
-            tuple(self._remember), tuple(self._say), tuple(self._ask), tuple(self._notify), wake_at_ms
-        )
+        return Step(tuple(self._store), tuple(self._send), tuple(self._ask), tuple(self._notify), wake_at_ms)

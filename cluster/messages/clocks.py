@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedLetter
+from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessage
 
 
 class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -26,4 +26,4 @@ class ClockRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     """One of the letters above, passed on as it was signed; `kind` says which."""
 
     kind: Count
-    letter: SignedLetter
+    letter: SignedMessage

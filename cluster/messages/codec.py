@@ -1,7 +1,7 @@
 """Letters to bytes and back: sign, verify, decode strictly, re-encode and compare.
 
 The order is fixed: size, signature over the exact bytes, decoding, canonical form, then the header's sense.
-Whatever is wrong with a letter becomes one `BadLetter` with a code; no input raises anything else.
+Whatever is wrong with a letter becomes one `BadMessage` with a code; no input raises anything else.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from cluster.messages.kinds import (
     Body,
     Header,
     Kind,
-    SignedLetter,
+    SignedMessage,
 )
 
 SIGNATURE_DOMAIN = b"assent/letter/v1\x00"
@@ -38,7 +38,7 @@ _MOST_KEPT_BYTES = 4096
 S = TypeVar("S")
 
 
-class BadLetter(Exception):
+class BadMessage(Exception):
     """A letter that cannot be used, with a stable code; `text` says more, without the letter's content."""
 
     def __init__(self, code: str, text: str) -> None:
@@ -62,12 +62,12 @@ class _Frame(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields
     body: msgspec.Raw
 
 
-class Letter(Struct, frozen=True):
+class Message(Struct, frozen=True):
     """A letter whose form and signature are good, with the bytes that were signed."""
 
     header: Header
     body: Body
-    signed: SignedLetter
+    signed: SignedMessage
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -96,26 +96,26 @@ def decode(data: bytes, kind: type[S]) -> S:
     return value
 
 
-def seal_letter(header: Header, body: Body, identity: Identity) -> SignedLetter:
+def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessage:
     """Write and sign a letter; ValueError when it is larger than its kind may be, before anything is sent."""
-    letter = _encoder.encode([header, body])
+    message = _encoder.encode([header, body])
     cap = KINDS[header.kind].cap
-    if len(letter) > cap:
-        raise ValueError(f"a {header.kind.name} of {len(letter)} bytes is over its cap of {cap}")
-    return SignedLetter(letter, identity.sign(SIGNATURE_DOMAIN + letter))
+    if len(message) > cap:
+        raise ValueError(f"a {header.kind.name} of {len(message)} bytes is over its cap of {cap}")
+    return SignedMessage(message, identity.sign(SIGNATURE_DOMAIN + message))
 
 
-def verify_signature(public: bytes, letter: bytes, signature: bytes) -> bool:
+def verify_signature(public: bytes, message: bytes, signature: bytes) -> bool:
     """Whether `signature` (64 bytes) is the holder's of `public` (32 bytes) under exactly these letter bytes."""
     if len(signature) != 64 or len(public) != 32:
         return False
-    check = _is_genuine_kept if len(letter) <= _MOST_KEPT_BYTES else _is_genuine
-    return check(public, letter, signature)
+    check = _is_genuine_kept if len(message) <= _MOST_KEPT_BYTES else _is_genuine
+    return check(public, message, signature)
 
 
-def _is_genuine(public: bytes, letter: bytes, signature: bytes) -> bool:
+def _is_genuine(public: bytes, message: bytes, signature: bytes) -> bool:
     try:
-        crypto_sign_open(signature + SIGNATURE_DOMAIN + letter, public)
+        crypto_sign_open(signature + SIGNATURE_DOMAIN + message, public)
     except (BadSignatureError, ValueError):
         return False
     return True
@@ -130,41 +130,41 @@ def forget_checked() -> None:
     _is_genuine_kept.cache_clear()
 
 
-def open_letter(letter: bytes, signature: bytes, sender: bytes) -> Letter:
+def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
     """Verify and decode a letter said to be from `sender` (an identity key, 32 bytes).
 
     Raises:
-        BadLetter: oversize, signature, form, version or sender; nothing of the letter was acted upon.
+        BadMessage: oversize, signature, form, version or sender; nothing of the letter was acted upon.
     """
-    if len(letter) > MAX_LETTER_BYTES:
-        raise BadLetter("letter-oversize", f"{len(letter)} bytes")
-    if not verify_signature(sender, letter, signature):
-        raise BadLetter("letter-signature", "the signature is not the sender's")
-    opened = _decode(letter, signature)
+    if len(message) > MAX_LETTER_BYTES:
+        raise BadMessage("letter-oversize", f"{len(message)} bytes")
+    if not verify_signature(sender, message, signature):
+        raise BadMessage("letter-signature", "the signature is not the sender's")
+    opened = _decode(message, signature)
     if opened.header.sender != sender:
-        raise BadLetter("letter-sender", "the header names another sender than the signature")
+        raise BadMessage("letter-sender", "the header names another sender than the signature")
     return opened
 
 
-def header_of(letter: bytes) -> Header:
-    """What a letter claims of itself; BadLetter when it is none. Nothing is checked but its form."""
-    if len(letter) > MAX_LETTER_BYTES:
-        raise BadLetter("letter-oversize", f"{len(letter)} bytes")
+def header_of(message: bytes) -> Header:
+    """What a letter claims of itself; BadMessage when it is none. Nothing is checked but its form."""
+    if len(message) > MAX_LETTER_BYTES:
+        raise BadMessage("letter-oversize", f"{len(message)} bytes")
     try:
-        return _frames.decode(letter).header
+        return _frames.decode(message).header
     except _MALFORMED:
-        raise BadLetter("letter-form", "not a letter") from None
+        raise BadMessage("letter-form", "not a letter") from None
 
 
-def open_inner(inner: SignedLetter, *kinds: Kind) -> Letter:
+def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
     """Open a letter of one of these kinds found inside another; the caller checks whose it should be."""
     if len(inner.letter) > max(KINDS[kind].cap for kind in kinds):
-        raise BadLetter("letter-oversize", f"an inner {_either(kinds)} of {len(inner.letter)} bytes")
+        raise BadMessage("letter-oversize", f"an inner {_either(kinds)} of {len(inner.letter)} bytes")
     opened = _decode(inner.letter, inner.signature)
     if opened.header.kind not in kinds:
-        raise BadLetter("letter-kind", f"expected an inner {_either(kinds)}")
+        raise BadMessage("letter-kind", f"expected an inner {_either(kinds)}")
     if not verify_signature(opened.header.sender, inner.letter, inner.signature):
-        raise BadLetter("letter-signature", "the inner signature is not the sender's")
+        raise BadMessage("letter-signature", "the inner signature is not the sender's")
     return opened
 
 
@@ -172,34 +172,34 @@ def _either(kinds: Iterable[Kind]) -> str:
     return " or ".join(kind.name for kind in kinds)
 
 
-def stored_letter(stored: SignedLetter) -> Letter:
+def stored_message(stored: SignedMessage) -> Message:
     """Decode a letter out of this machine's own records: it was verified before it was written there."""
     return _decode(stored.letter, stored.signature)
 
 
-def _decode(letter: bytes, signature: bytes) -> Letter:
+def _decode(message: bytes, signature: bytes) -> Message:
     try:
-        frame = _frames.decode(letter)
+        frame = _frames.decode(message)
     except _MALFORMED:
-        raise BadLetter("letter-form", "not a letter") from None
+        raise BadMessage("letter-form", "not a letter") from None
     header = frame.header
     if header.version != PROTOCOL_VERSION:
-        raise BadLetter(
+        raise BadMessage(
             "letter-version", f"protocol {header.version}, and this program speaks {PROTOCOL_VERSION}"
         )
-    if len(letter) > KINDS[header.kind].cap:
-        raise BadLetter("letter-oversize", f"a {header.kind.name} of {len(letter)} bytes")
+    if len(message) > KINDS[header.kind].cap:
+        raise BadMessage("letter-oversize", f"a {header.kind.name} of {len(message)} bytes")
     bodies = _bodies(header.kind)
     try:
         body = bodies.decode(frame.body)
     except _MALFORMED:
-        raise BadLetter("letter-form", f"not a {header.kind.name}") from None
-    if _encoder.encode([header, body]) != letter:
-        raise BadLetter("letter-form", "not in canonical form")
-    return Letter(header, body, SignedLetter(letter, signature))
+        raise BadMessage("letter-form", f"not a {header.kind.name}") from None
+    if _encoder.encode([header, body]) != message:
+        raise BadMessage("letter-form", "not in canonical form")
+    return Message(header, body, SignedMessage(message, signature))
 
 
-class Mouth:
+class MessageSigner:
     """Writes the letters of one identity: fills the header, counts the sequence of this boot id."""
 
     def __init__(self, identity: Identity, cluster_id: bytes, boot_id: bytes) -> None:
@@ -213,7 +213,7 @@ class Mouth:
         """The identity key its letters are signed with, 32 bytes."""
         return self._identity.public
 
-    def say(
+    def send(
         self,
         kind: Kind,
         addressee: bytes,
@@ -223,7 +223,7 @@ class Mouth:
         wallet_id: bytes = NO_ID,
         request_id: bytes = NO_ID,
         session_id: bytes = NO_ID,
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """A signed letter with the next sequence number; ValueError when it is over its cap."""
         self._sequence += 1
         header = Header(
@@ -239,7 +239,7 @@ class Mouth:
             sequence=self._sequence,
             expires_at_ms=expires_at_ms,
         )
-        return seal_letter(header, body, self._identity)
+        return seal_message(header, body, self._identity)
 
 
 IDEMPOTENT = frozenset({Kind.REQUEST, Kind.KEYGEN_REQUEST, Kind.PERSON_SAYS, Kind.DRILL_REQUEST})
@@ -248,7 +248,7 @@ and changes nothing."""
 
 
 @dataclass(slots=True)
-class Ear:
+class MessageVerifier:
     """Checks the header's sense for one listener: cluster, addressee, expiry, and no sequence heard twice."""
 
     cluster_id: bytes
@@ -262,7 +262,7 @@ class Ear:
     @classmethod
     def of(
         cls, cluster_id: bytes, public: bytes, peers: Iterable[bytes] = (), late: Iterable[Kind] = ()
-    ) -> Ear:
+    ) -> MessageVerifier:
         """An ear for letters of this cluster to this identity key.
 
         Args:
@@ -272,19 +272,19 @@ class Ear:
         return cls(cluster_id, public, frozenset(peers), frozenset(late), {})
 
     def check(self, header: Header, wall_ms: int) -> None:
-        """Raises BadLetter: another cluster, another addressee, expired, or a sequence that was heard before."""
+        """Raises BadMessage: another cluster, another addressee, expired, or a sequence that was heard before."""
         if header.cluster_id != self.cluster_id:
-            raise BadLetter("letter-cluster", "it is about another cluster")
+            raise BadMessage("letter-cluster", "it is about another cluster")
         is_bound = header.kind in IDEMPOTENT
         if header.addressee != self.public and not (is_bound and header.addressee in self.peers):
-            raise BadLetter("letter-addressee", "it is for somebody else")
+            raise BadMessage("letter-addressee", "it is for somebody else")
         if header.expires_at_ms < wall_ms and header.kind not in self.late:
-            raise BadLetter("letter-expired", "it expired before it arrived; compare the clocks")
+            raise BadMessage("letter-expired", "it expired before it arrived; compare the clocks")
         if is_bound:
             return
         boots = self._heard.setdefault(header.sender, {})
         if header.sequence <= boots.get(header.boot_id, 0):
-            raise BadLetter("letter-repeated", "its sequence number was heard before")
+            raise BadMessage("letter-repeated", "its sequence number was heard before")
         boots.pop(header.boot_id, None)
         boots[header.boot_id] = header.sequence
         while len(boots) > self.MAX_BOOTS:

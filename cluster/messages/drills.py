@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Bytes66, Code, Count, Millis, SignedLetter
+from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Bytes66, Code, Count, Millis, SignedMessage
 
 MAX_ROUNDS = 32
 """In how many rounds a wallet is drilled at most: a tree needs one for each quorum until every node has signed."""
@@ -26,7 +26,7 @@ class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The client's DrillRequest, passed on for one round."""
 
-    request: SignedLetter
+    request: SignedMessage
     round: Count
 
 
@@ -42,7 +42,7 @@ class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     """The signers of one round: their DrillNonces, as they signed them, in the order of the charter."""
 
     round: Count
-    signers: Annotated[tuple[SignedLetter, ...], Meta(min_length=1, max_length=MAX_NODES)]
+    signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -64,5 +64,5 @@ class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     """How a drill went: its rounds, and of every node that answered its newest letter (the coordinator's choice)."""
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]
-    answers: Annotated[tuple[SignedLetter, ...], Meta(max_length=MAX_NODES)]
+    answers: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_NODES)]
     failed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]

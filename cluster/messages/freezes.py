@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.messages.types import Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.types import Bytes32, Code, Count, Millis, SignedMessage
 
 FREEZE_LIFE_MS = 3_600_000
 """How long a freeze letter is good for: so long a coordinator can choose when it is heard."""
@@ -33,4 +33,4 @@ class FreezeRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     """One of the letters above, passed on as it was signed; `kind` says which."""
 
     kind: Count
-    letter: SignedLetter
+    letter: SignedMessage

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Count, Millis, SignedLetter
+from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Count, Millis, SignedMessage
 
 MAX_WALLETS = 64
 """How many wallets a heartbeat speaks of."""
@@ -53,7 +53,7 @@ class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The newest heartbeats of other nodes, each as it was signed."""
 
-    beats: Annotated[tuple[SignedLetter, ...], Meta(min_length=1, max_length=BEATS_AT_ONCE)]
+    beats: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=BEATS_AT_ONCE)]
 
 
 class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -67,11 +67,11 @@ class HeadSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
     asker: Bytes32
     asker_boot_id: Bytes16
-    statements: Annotated[tuple[SignedLetter, ...], Meta(max_length=MAX_STATEMENTS)]
+    statements: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_STATEMENTS)]
 
 
 class HeadRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """One of the two letters above, passed on as it was signed; `kind` says which."""
 
     kind: Count
-    letter: SignedLetter
+    letter: SignedMessage

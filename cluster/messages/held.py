@@ -10,7 +10,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import MAX_INPUTS, SignerPart
-from cluster.messages.types import MAX_NODES, Ack, Bytes32, Count, SignedLetter, TaskSignatures
+from cluster.messages.types import MAX_NODES, Ack, Bytes32, Count, SignedMessage, TaskSignatures
 
 MAX_HELD_WALLETS = 64
 """How many wallets a node names at once."""
@@ -54,19 +54,19 @@ class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
     acks: Annotated[tuple[Ack, ...], Meta(max_length=MAX_NODES)]
-    request: Annotated[tuple[SignedLetter, ...], Meta(max_length=1)]
+    request: Annotated[tuple[SignedMessage, ...], Meta(max_length=1)]
 
 
 class HeldRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A request that has not ended, as its client signed it."""
 
-    request: SignedLetter
+    request: SignedMessage
 
 
-class HeldWord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What a person said of a request, as they signed it."""
 
-    word: SignedLetter
+    word: SignedMessage
 
 
 class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import MAX_NODES, Ack, Bytes32, Code, Count, SignedLetter
+from cluster.messages.types import MAX_NODES, Ack, Bytes32, Code, Count, SignedMessage
 
 
 class KeygenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -18,7 +18,7 @@ class KeygenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 class KeygenPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The client's KeygenRequest, passed on."""
 
-    request: SignedLetter
+    request: SignedMessage
 
 
 class KeygenConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -30,7 +30,7 @@ class KeygenConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 class KeygenStart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Every owner said yes: all consents, in the charter's order. The header's session id names this try."""
 
-    consents: Annotated[tuple[SignedLetter, ...], Meta(min_length=1, max_length=MAX_NODES)]
+    consents: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class KeygenMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

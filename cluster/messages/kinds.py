@@ -27,10 +27,10 @@ from cluster.messages.held import (
     HeldFinal,
     HeldList,
     HeldParts,
+    HeldReply,
     HeldRequest,
     HeldWallet,
     HeldWalletId,
-    HeldWord,
 )
 from cluster.messages.hello import Hello, WalletState
 from cluster.messages.intent import Intent
@@ -96,7 +96,7 @@ from cluster.messages.types import (
     Millis,
     Note,
     Psig,
-    SignedLetter,
+    SignedMessage,
     TaskSignatures,
 )
 
@@ -104,7 +104,7 @@ __all__ = [
     "PROTOCOL_VERSION", "MAX_INPUTS", "MAX_PSBT_BYTES", "MAX_NOTE_CHARS", "MAX_NODES", "MAX_CODES",
     "MAX_FINAL_BYTES", "MAX_LETTER_BYTES", "NO_ID", "KINDS", "Kind", "KindRule",
     "Bytes16", "Bytes32", "Bytes33", "Bytes64", "Bytes66", "Code", "Count", "Millis", "Note", "Header", "Body",
-    "SignedLetter", "WalletState", "Hello", "Request", "Propose", "Decision", "Roles", "Digests", "Verdict",
+    "SignedMessage", "WalletState", "Hello", "Request", "Propose", "Decision", "Roles", "Digests", "Verdict",
     "NonceRequest", "Nonces", "OrderEntry", "Order", "PartialSignatures", "Gone", "Busy", "Withdraw", "Final",
     "SignerPart", "PartlySigned", "Cosigned", "Psig", "TaskSignatures", "Ack",
     "StatusQuery", "NodeStatus", "Status", "KeygenRequest", "KeygenPropose", "KeygenConsent", "KeygenStart",
@@ -112,7 +112,7 @@ __all__ = [
     "PolicyConsent", "PolicyEnded", "PolicyReceipt", "PolicyRelay", "ChangeList",
     "PersonSays", "PersonRelay", "PersonReceipt", "OpenRequest", "OpenList", "WalletShown",
     "ClockAsk", "ClockSaid", "ClockRelay", "FreezeSaid", "FreezeReceipt", "FreezeRelay",
-    "HeldWalletId", "HeldList", "HeldAsk", "HeldWallet", "HeldRequest", "HeldWord", "HeldParts", "HeldFinal",
+    "HeldWalletId", "HeldList", "HeldAsk", "HeldWallet", "HeldRequest", "HeldReply", "HeldParts", "HeldFinal",
     "WalletBeat", "Heartbeat", "Beats", "HeadAsk", "HeadSaid", "HeadRelay",
     "DrillRequest", "DrillPropose", "DrillNonces", "DrillOrder", "DrillPsigs", "DrillFinal",
     "TrialRelay", "TrialSaid",
@@ -233,7 +233,7 @@ Body = (
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
     | ClockAsk | ClockSaid | ClockRelay
     | FreezeSaid | FreezeReceipt | FreezeRelay
-    | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldWord | HeldParts | HeldFinal
+    | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
     | Heartbeat | Beats | HeadAsk | HeadSaid | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
     | TrialRelay | TrialSaid
@@ -318,7 +318,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELD_ASK: _rule(HeldAsk, _SMALL, "coordinator", "nothing", "the same again, not too often"),
     Kind.HELD_WALLET: _rule(HeldWallet, 120 * 1024, "node", "the wallet", "is ignored"),
     Kind.HELD_REQUEST: _rule(HeldRequest, 540 * 1024, "node", "the request", "is ignored"),
-    Kind.HELD_WORD: _rule(HeldWord, 2 * 1024, "node", "what the person said", "is ignored"),
+    Kind.HELD_WORD: _rule(HeldReply, 2 * 1024, "node", "what the person said", "is ignored"),
     Kind.HELD_PARTS: _rule(HeldParts, _LARGE, "node", "psigs, budget and used nonces", "is ignored"),
     Kind.HELD_FINAL: _rule(HeldFinal, 300 * 1024, "node", "the final transaction", "is ignored"),
     Kind.HEARTBEAT: _rule(Heartbeat, 8 * 1024, "node", "nothing", "is ignored"),

@@ -8,9 +8,9 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import MAX_FINAL_BYTES, OrderEntry
-from cluster.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedLetter
+from cluster.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
 
-TRIP_MS = 7 * 24 * 3_600_000
+ROUND_TRIP_MS = 7 * 24 * 3_600_000
 """How long a bundle is good at most."""
 
 MAX_QUORUMS = 64
@@ -28,7 +28,7 @@ MAX_CARRIED = 512
 _LATEST_MS = 2**43
 """The year 2248: a bundle's time goes into records, also as a count of minutes."""
 
-Letters = Annotated[tuple[SignedLetter, ...], Meta(max_length=MAX_CARRIED)]
+Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_CARRIED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
@@ -44,7 +44,7 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
     change_id: Bytes32
     known_ms: Millis
-    consent: SignedLetter | None
+    consent: SignedMessage | None
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -56,7 +56,7 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
     node: Bytes32
     entry: OrderEntry | None
-    statement: SignedLetter | None
+    statement: SignedMessage | None
     changes: Annotated[tuple[ChangeSeen, ...], Meta(max_length=MAX_LISTED)]
 
 
@@ -85,10 +85,10 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """
 
     made_at_ms: Annotated[int, Meta(ge=0, le=_LATEST_MS)]
-    letters: Letters
-    reserved: Letters
+    letters: Messages
+    reserved: Messages
     quorums: Annotated[tuple[Quorum, ...], Meta(max_length=MAX_QUORUMS)] = ()
-    pools: Letters = ()
+    pools: Messages = ()
     pool: Bytes32 | None = None
     drill: Bytes32 | None = None
 
@@ -97,8 +97,8 @@ class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     """An offline node's part in one session: its Nonces and PartialSignatures, which both name that session."""
 
     signers: Participants
-    nonces: SignedLetter
-    psigs: SignedLetter
+    nonces: SignedMessage
+    psigs: SignedMessage
 
 
 class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -112,8 +112,8 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """All that an offline node says after a visit; `verdict` and `signed` are about the header's request."""
 
-    letters: Letters
-    verdict: SignedLetter | None = None
+    letters: Messages
+    verdict: SignedMessage | None = None
     signed: Annotated[tuple[SignedOffline, ...], Meta(max_length=MAX_QUORUMS)] = ()
     drilled: Annotated[tuple[Drilled, ...], Meta(max_length=1024)] = ()
 
@@ -127,7 +127,7 @@ class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
     nodes: Identities = ()
     request: Annotated[str, Meta(max_length=64, pattern=r"^[0-9a-f]*\Z")] = ""
     drill: Bytes32 | None = None
-    answer: SignedLetter | None = None
+    answer: SignedMessage | None = None
 
 
 class Outcome(StrEnum):
@@ -152,6 +152,6 @@ class BundleTold(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
     outcome: Outcome
     nodes: Identities = ()
-    bundle: SignedLetter | None = None
+    bundle: SignedMessage | None = None
     open: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED)] = ()
     transaction: Annotated[bytes, Meta(max_length=MAX_FINAL_BYTES)] = b""

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import Ack, Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
 """How many wallets are listed."""
@@ -29,7 +29,7 @@ class PersonSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 class PersonRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The person's PersonSays, passed on."""
 
-    word: SignedLetter
+    word: SignedMessage
 
 
 class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

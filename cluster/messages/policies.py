@@ -10,7 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_TEXT_BYTES = 256 * 1024
 """The largest profile, or base, that a record or a letter holds."""
@@ -71,7 +71,7 @@ class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     """One of the letters above, passed on as it was signed; `kind` says which."""
 
     kind: Count
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

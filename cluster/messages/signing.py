@@ -16,7 +16,7 @@ from cluster.messages.types import (
     Millis,
     Note,
     Psig,
-    SignedLetter,
+    SignedMessage,
     TaskSignatures,
 )
 
@@ -43,14 +43,14 @@ class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     psbt: Annotated[bytes, Meta(max_length=MAX_PSBT_BYTES)]
     note: Note
     client_nonce: Bytes32
-    intent: SignedLetter | None = None
+    intent: SignedMessage | None = None
     leaf: Annotated[str, Meta(max_length=31)] = ""
 
 
 class Propose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The client's Request, passed on."""
 
-    request: SignedLetter
+    request: SignedMessage
 
 
 class Decision(IntEnum):
@@ -108,8 +108,8 @@ class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """One signer of a session: its approval and its nonces, both under its own signature."""
 
-    verdict: SignedLetter
-    nonces: SignedLetter
+    verdict: SignedMessage
+    nonces: SignedMessage
 
 
 class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from cluster.messages.codec import BadLetter, Letter, open_inner
-from cluster.messages.kinds import Heartbeat, Kind, SignedLetter, Verdict
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import Heartbeat, Kind, SignedMessage, Verdict
 
 KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 """The kinds of letters that say where their maker's chain stands."""
@@ -27,7 +27,7 @@ class Statement(Struct, frozen=True):
     height: int
     head: bytes
     deeds: int | None
-    letter: SignedLetter
+    letter: SignedMessage
 
     @property
     def place(self) -> tuple[int, int]:
@@ -35,9 +35,9 @@ class Statement(Struct, frozen=True):
         return self.lineage, self.height
 
 
-def statement_of(letter: Letter) -> Statement | None:
+def statement_of(message: Message) -> Statement | None:
     """What a letter, opened already, says of its sender's chain; None when it says nothing."""
-    body, header = letter.body, letter.header
+    body, header = message.body, message.header
     if not isinstance(body, Heartbeat | Verdict):
         return None
     return Statement(
@@ -48,24 +48,24 @@ def statement_of(letter: Letter) -> Statement | None:
         body.chain_height,
         body.chain_head,
         body.deeds if isinstance(body, Heartbeat) else None,
-        letter.signed,
+        message.signed,
     )
 
 
-def read_beat(signed: SignedLetter, node: bytes, cluster_id: bytes) -> Heartbeat:
-    """A node's own heartbeat, passed on by others; BadLetter for any other letter."""
-    letter = open_inner(signed, Kind.HEARTBEAT)
-    if (letter.header.sender, letter.header.cluster_id) != (node, cluster_id):
-        raise BadLetter("beat-stranger", "it is another's heartbeat")
-    assert isinstance(letter.body, Heartbeat)
-    return letter.body
+def read_beat(signed: SignedMessage, node: bytes, cluster_id: bytes) -> Heartbeat:
+    """A node's own heartbeat, passed on by others; BadMessage for any other letter."""
+    message = open_inner(signed, Kind.HEARTBEAT)
+    if (message.header.sender, message.header.cluster_id) != (node, cluster_id):
+        raise BadMessage("beat-stranger", "it is another's heartbeat")
+    assert isinstance(message.body, Heartbeat)
+    return message.body
 
 
-def read_statement(signed: SignedLetter, cluster_id: bytes) -> Statement:
-    """Open somebody's statement; BadLetter when it is none, not genuine, or of another cluster with the same keys."""
-    letter = open_inner(signed, *KINDS_OF_STATEMENTS)
-    if letter.header.cluster_id != cluster_id:
-        raise BadLetter("letter-cluster", "it is about another cluster")
-    statement = statement_of(letter)
+def read_statement(signed: SignedMessage, cluster_id: bytes) -> Statement:
+    """Open somebody's statement; BadMessage when it is none, not genuine, or of another cluster with the same keys."""
+    message = open_inner(signed, *KINDS_OF_STATEMENTS)
+    if message.header.cluster_id != cluster_id:
+        raise BadMessage("letter-cluster", "it is about another cluster")
+    statement = statement_of(message)
     assert statement is not None  # letters of these kinds make one
     return statement

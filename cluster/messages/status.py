@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import MAX_NODES, Bytes32, Code, SignedLetter
+from cluster.messages.types import MAX_NODES, Bytes32, Code, SignedMessage
 
 
 class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -29,9 +29,9 @@ class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
     node: Bytes32
     reach: Code
-    verdict: SignedLetter | None
-    heard: SignedLetter | None = None
-    beat: SignedLetter | None = None
+    verdict: SignedMessage | None
+    heard: SignedMessage | None = None
+    beat: SignedMessage | None = None
 
 
 class Status(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.types import Bytes32, Count, SignedLetter
+from cluster.messages.types import Bytes32, Count, SignedMessage
 
 Terms = Annotated[bytes, Meta(max_length=7_200)]
 """All that a refund needs (`taproot.swaps.write_swap`)."""
@@ -24,7 +24,7 @@ class SwapsAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 class SwapsRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's question for swaps on its way to a node, or the answer on its way back, as it was signed."""
 
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class SwapsSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

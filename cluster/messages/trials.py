@@ -7,13 +7,13 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import MAX_CODES, Decision
-from cluster.messages.types import Bytes32, Code, SignedLetter
+from cluster.messages.types import Bytes32, Code, SignedMessage
 
 
 class TrialRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's trial on its way to a node, or a node's word on it on its way back, as it was signed."""
 
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class TrialSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

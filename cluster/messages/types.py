@@ -28,7 +28,7 @@ Code = Annotated[
 Note = Annotated[str, Meta(max_length=MAX_NOTE_CHARS)]
 
 
-class SignedLetter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class SignedMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Another's letter, passed on exactly as it was received, with its signature."""
 
     letter: bytes

@@ -11,12 +11,12 @@ from cluster.judge.chain_news import ChainNews, Spent
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import NO_ID, Busy, Kind
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.records.log import Body
-from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
@@ -50,7 +50,7 @@ _TEXTS = {
 }
 
 
-class ChainDesk:
+class ChainHandler:
     """The node's own view of the chain of blocks.
 
     `counted_to` is up to which height all is counted that others spent; None: it never believed a source.
@@ -82,11 +82,11 @@ class ChainDesk:
         """There is a source, and it will speak soon."""
         self._waits_until_ms = now.monotonic_ms + _PATIENCE_MS
 
-    def puts_off(self, letter: Letter, turn: Turn) -> bool:
+    def puts_off(self, message: Message, turn: Turn) -> bool:
         """Whether a request is to come again in a moment: its judgement may rest on what is not known yet."""
         if self._waits_until_ms is None or turn.now.monotonic_ms >= self._waits_until_ms:
             return False
-        turn.reply(letter, Kind.BUSY, Busy(1_000))
+        turn.reply(message, Kind.BUSY, Busy(1_000))
         return True
 
     @property
@@ -99,7 +99,7 @@ class ChainDesk:
         lately = any(now_ms - at_ms < _SHOWN_MS for at_ms in self._unheard.values())
         return (*([self.fault] if self.fault else []), *([UNHEARD] if lately else []))
 
-    def hear(self, news: ChainNews, turn: Turn) -> None:
+    def receive(self, news: ChainNews, turn: Turn) -> None:
         """The source speaks: judge by it, if it can be believed, and count what others spent."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
@@ -124,13 +124,13 @@ class ChainDesk:
         if fault and fault != told:
             turn.notify(Notice(NO_ID, "", f"{_TEXTS[fault]}: {news.fault or where}"[:500], fault))
             if newest is not None:  # what was believed before is what later words are held against
-                turn.note(ChainSeen(now_ms, where, newest.height, newest.tip_ms, fault))
+                turn.store(ChainSeen(now_ms, where, newest.height, newest.tip_ms, fault))
         elif not fault and (
             newest is None
             or newest.fault
             or (news.height != newest.height and now_ms - newest.at_ms >= _WRITTEN_EVERY_MS)
         ):
-            turn.note(ChainSeen(now_ms, where, news.height, news.tip_ms, ""))
+            turn.store(ChainSeen(now_ms, where, news.height, news.tip_ms, ""))
 
     def _fault_of(self, news: ChainNews, now_ms: int) -> str:
         if news.fault:
@@ -175,7 +175,7 @@ class ChainDesk:
             spent.payments,
             height,
         )
-        turn.note(entry, wallet_id)
+        turn.store(entry, wallet_id)
         text = f"{sats(spent.leaving_sats)} left by a payment that this node never heard of: {spent.txid[::-1].hex()}"
         turn.notify(Notice(NO_ID, self._wallets[wallet_id].charter.name, text, UNHEARD))
 
@@ -187,7 +187,7 @@ def keep_facts(ticket: Ticket, turn: Turn) -> None:
         return
     ticket.facts_kept = known
     found = [known.coins.get(coin.outpoint) for coin in ticket.subject.spend.inputs]
-    entry = ChainFactsKept(
+    entry = ChainFactsRecord(
         turn.now.wall_ms,
         ticket.request_id,
         known.where[:500],
@@ -196,4 +196,4 @@ def keep_facts(ticket: Ticket, turn: Turn) -> None:
         known.balance_sats,
         tuple(None if one is None else (one.height or 0, one.at_ms or 0) for one in found),
     )
-    turn.note(entry, ticket.wallet.wallet_id)
+    turn.store(entry, ticket.wallet.wallet_id)

@@ -2,12 +2,12 @@
 
 An outsider signs last, by file, and has one secret half for each nonce. Two requests with the same nonces would be two
 files, and completing both gives its key away. Within a request there may be several sessions, as nodes restart
-and two coordinators may order at once; its client lets only the first one out (`SigningView.hear_parts`).
+and two coordinators may order at once; its client lets only the first one out (`SigningView.receive_parts`).
 """
 
 from __future__ import annotations
 
-from cluster.records.held import SessionKept
+from cluster.records.held import SessionRecord
 from cluster.requests.subject import Subject
 
 
@@ -17,13 +17,13 @@ class Commitments:
     def __init__(self) -> None:
         self._requests: dict[bytes, bytes] = {}
 
-    def add(self, kept: SessionKept, nodes: int) -> None:
+    def add(self, kept: SessionRecord, nodes: int) -> None:
         """This node signed with these; participants from the number `nodes` on are outsiders."""
         for part in kept.signers:
             for pubnonce in part.pubnonces if part.participant >= nodes else ():
                 self._requests.setdefault(pubnonce, kept.request_id)
 
-    def needs(self, kept: SessionKept) -> bool:
+    def needs(self, kept: SessionRecord) -> bool:
         """Whether a start must read it, however long ago its request ended: an outsider took part."""
         return any(pubnonce in self._requests for part in kept.signers for pubnonce in part.pubnonces)
 

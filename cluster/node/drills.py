@@ -14,7 +14,7 @@ from itertools import pairwise
 
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
@@ -24,9 +24,9 @@ from cluster.messages.drills import (
     DrillPsigs,
     DrillRequest,
 )
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.node.vault import NoncesGone, Vault
-from cluster.peers.heads import HeadDesk
+from cluster.peers.heads import HeadHandler
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.log import Body
 from cluster.requests.approvals import NONCE_LIFE_MS
@@ -70,7 +70,7 @@ def _nonces_of(drill: bytes, coordinator: bytes, number: int) -> bytes:
     return tagged_hash("assent/drill/nonces/v1", round_id(drill, number), coordinator)
 
 
-class DrillDesk:
+class DrillHandler:
     """Drills at one node."""
 
     def __init__(
@@ -80,7 +80,7 @@ class DrillDesk:
         vault: Vault,
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
-        heads: HeadDesk,
+        heads: HeadHandler,
     ) -> None:
         self._heads = heads
         self._roster = roster
@@ -102,17 +102,17 @@ class DrillDesk:
             self.passed_ms[wallet_id] = entry.at_ms
             self._passed.add(entry.drill_id)
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one drill letter from a coordinator; raises BadLetter when it makes no sense."""
-        match letter.body:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle one drill letter from a coordinator; raises BadMessage when it makes no sense."""
+        match message.body:
             case DrillPropose() as body:
-                self._propose(letter, body, turn)
+                self._propose(message, body, turn)
             case DrillOrder() as order:
-                self._order(letter, order, turn)
+                self._order(message, order, turn)
             case DrillFinal() as final:
-                self._final(letter, final, turn)
+                self._final(message, final, turn)
             case _:
-                raise BadLetter("letter-kind", f"a node has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node has no use for a {message.header.kind.name}")
 
     def forget_nonces(self) -> None:
         """Drop every nonce in memory: the clocks jumped, so this memory may have been copied."""
@@ -121,23 +121,23 @@ class DrillDesk:
 
     # One round.
 
-    def _propose(self, letter: Letter, body: DrillPropose, turn: Turn) -> None:
+    def _propose(self, message: Message, body: DrillPropose, turn: Turn) -> None:
         inner = open_inner(body.request, Kind.DRILL_REQUEST)
         if self._roster.client(inner.header.sender) is None:
-            raise BadLetter("drill-stranger", "the drill is not from an enrolled client")
+            raise BadMessage("drill-stranger", "the drill is not from an enrolled client")
         request = read_request(inner, self._roster.cluster_id, turn.now.wall_ms)
-        if letter.header.request_id != inner.header.request_id or body.round >= MAX_ROUNDS:
-            raise BadLetter("drill-id", "it is not the drill that the header names")
+        if message.header.request_id != inner.header.request_id or body.round >= MAX_ROUNDS:
+            raise BadMessage("drill-id", "it is not the drill that the header names")
         wallet = self._wallets.get(inner.header.wallet_id)
-        code = self._fault(wallet, request, letter, turn)
+        code = self._fault(wallet, request, message, turn)
         pubnonces: tuple[bytes, ...] = ()
         if not code:
             assert wallet is not None  # else that was the fault
-            pubnonces = self._nonces(wallet, inner, letter.header.sender, body.round, turn)
+            pubnonces = self._nonces(wallet, inner, message.header.sender, body.round, turn)
         answer = DrillNonces(body.round, code or "drill-ready", pubnonces)
-        self._tell(Kind.DRILL_NONCES, answer, inner.header.wallet_id, letter, turn)
+        self._tell(Kind.DRILL_NONCES, answer, inner.header.wallet_id, message, turn)
 
-    def _fault(self, wallet: Wallet | None, request: DrillRequest, letter: Letter, turn: Turn) -> str:
+    def _fault(self, wallet: Wallet | None, request: DrillRequest, message: Message, turn: Turn) -> str:
         """Why this node takes no part; "" when it does."""
         if wallet is None or not wallet.may_sign:
             return "request-wallet"
@@ -150,14 +150,14 @@ class DrillDesk:
             return "drill-locked"
         if quorums_of(wallet.routes[""]) == ():
             return "drill-outsiders"
-        return "" if self._may_sign(wallet.wallet_id, letter, turn) else "drill-too-many"
+        return "" if self._may_sign(wallet.wallet_id, message, turn) else "drill-too-many"
 
-    def _may_sign(self, wallet_id: bytes, letter: Letter, turn: Turn) -> bool:
+    def _may_sign(self, wallet_id: bytes, message: Message, turn: Turn) -> bool:
         """Whether one more signature of a drill is within what policy and we allow, by records and for who orders it.
 
         A coordinator that orders the same round for ever gets new nonces each time, and must not fill the disk.
         """
-        drill, coordinator = letter.header.request_id, letter.header.sender
+        drill, coordinator = message.header.request_id, message.header.sender
         counted, live = self._today(wallet_id, turn), self._live.get(drill)
         if live is not None and live.signed[coordinator] >= MAX_ROUNDS:
             return False
@@ -174,7 +174,7 @@ class DrillDesk:
         return counted
 
     def _nonces(
-        self, wallet: Wallet, inner: Letter, coordinator: bytes, number: int, turn: Turn
+        self, wallet: Wallet, inner: Message, coordinator: bytes, number: int, turn: Turn
     ) -> tuple[bytes, ...]:
         """Fresh nonces for a round, or the same while they live and are unused."""
         drill = inner.header.request_id
@@ -191,10 +191,10 @@ class DrillDesk:
             batch = live.batches[coordinator, number] = (pubnonces, turn.now.wall_ms + NONCE_LIFE_MS)
         return batch[0]
 
-    def _order(self, letter: Letter, order: DrillOrder, turn: Turn) -> None:
-        drill, live = letter.header.request_id, self._live.get(letter.header.request_id)
+    def _order(self, message: Message, order: DrillOrder, turn: Turn) -> None:
+        drill, live = message.header.request_id, self._live.get(message.header.request_id)
         if live is None:
-            raise BadLetter("drill-unknown", "no such drill was proposed here")
+            raise BadMessage("drill-unknown", "no such drill was proposed here")
         wallet = live.wallet
         entries = tuple(self._entry(entry, wallet, drill, order.round) for entry in order.signers)
         self._check_signers(entries, wallet)
@@ -202,43 +202,43 @@ class DrillDesk:
         session_id = wallet.session_id(round_id(drill, order.round), signers, (task,))
         kept = self._signed.get(session_id)
         if kept is None:
-            kept = self._sign(wallet, letter, order.round, entries, session_id, turn)
+            kept = self._sign(wallet, message, order.round, entries, session_id, turn)
         psigs = () if kept is None else kept.psigs
-        self._tell(Kind.DRILL_PSIGS, DrillPsigs(order.round, psigs), wallet.wallet_id, letter, turn)
+        self._tell(Kind.DRILL_PSIGS, DrillPsigs(order.round, psigs), wallet.wallet_id, message, turn)
 
-    def _entry(self, signed: SignedLetter, wallet: Wallet, drill: bytes, number: int) -> Entry:
+    def _entry(self, signed: SignedMessage, wallet: Wallet, drill: bytes, number: int) -> Entry:
         """One signer of an order, in its own signed letter for exactly this round."""
-        letter = open_inner(signed, Kind.DRILL_NONCES)
-        header, body = letter.header, letter.body
+        message = open_inner(signed, Kind.DRILL_NONCES)
+        header, body = message.header, message.body
         assert isinstance(body, DrillNonces)
         participant = wallet.charter.participant(header.sender)
         about = (header.cluster_id, header.wallet_id, header.request_id, body.round)
         if participant is None or about != (self._roster.cluster_id, wallet.wallet_id, drill, number):
-            raise BadLetter("drill-order", "a nonce that is no member's for this round")
+            raise BadMessage("drill-order", "a nonce that is no member's for this round")
         if len(body.pubnonces) != 1:
-            raise BadLetter("drill-order", "a signer that takes no part")
+            raise BadMessage("drill-order", "a signer that takes no part")
         return Entry(participant, body.pubnonces)
 
     def _check_signers(self, entries: tuple[Entry, ...], wallet: Wallet) -> None:
         ids, route = [entry.participant for entry in entries], wallet.routes[""]
         if any(a >= b for a, b in pairwise(ids)):
-            raise BadLetter("drill-order", "the signers are not in order, or one stands twice")
+            raise BadMessage("drill-order", "the signers are not in order, or one stands twice")
         if wallet.charter.participant(self._me) not in ids:
-            raise BadLetter("drill-order", "this node is not among the signers")
+            raise BadMessage("drill-order", "this node is not among the signers")
         if not frozenset(ids) <= route.nodes or not route.admits(frozenset(ids)):
-            raise BadLetter("drill-order", "they make no quorum")
+            raise BadMessage("drill-order", "they make no quorum")
 
     def _sign(
         self,
         wallet: Wallet,
-        letter: Letter,
+        message: Message,
         number: int,
         entries: tuple[Entry, ...],
         session_id: bytes,
         turn: Turn,
     ) -> DrillSigned | None:
         """Sign one session, once, and write it down; None when the nonce is gone."""
-        drill, coordinator = letter.header.request_id, letter.header.sender
+        drill, coordinator = message.header.request_id, message.header.sender
         live, name = self._live[drill], _nonces_of(drill, coordinator, number)
         batch = live.batches.pop((coordinator, number), None)
         if self._heads.held(wallet.wallet_id) is not None:
@@ -249,7 +249,7 @@ class DrillDesk:
             batch is None
             or batch[0] != mine.pubnonces
             or batch[1] < turn.now.wall_ms
-            or not self._may_sign(wallet.wallet_id, letter, turn)
+            or not self._may_sign(wallet.wallet_id, message, turn)
         ):
             self._vault.forget(wallet.wallet_id, name)
             return None
@@ -262,24 +262,24 @@ class DrillDesk:
         kept = DrillSigned(turn.now.wall_ms, drill, number, session_id, batch[0], psigs, policy_ms)
         self._signed[session_id] = kept
         live.signed[coordinator] += 1
-        turn.note(kept, wallet.wallet_id)
+        turn.store(kept, wallet.wallet_id)
         return kept
 
     # Its end.
 
-    def _final(self, letter: Letter, final: DrillFinal, turn: Turn) -> None:
+    def _final(self, message: Message, final: DrillFinal, turn: Turn) -> None:
         """A drill went well for this node where a round that it signed verifies; no other end is any."""
-        live = self._live.get(letter.header.request_id)
+        live = self._live.get(message.header.request_id)
         if live is None:
             return
-        drill, wallet = letter.header.request_id, live.wallet
+        drill, wallet = message.header.request_id, live.wallet
         me = wallet.charter.participant(self._me)
         mine = [done for done in final.rounds if me in done.participants]
         whole = next((done for done in mine if proves(wallet, drill, done)), None)
         if mine and whole is None:
-            raise BadLetter("drill-invalid", "a signature that is none of this drill")
+            raise BadMessage("drill-invalid", "a signature that is none of this drill")
         if whole is not None and drill not in self._passed:  # one that was forgotten may be brought back
-            turn.note(DrillPassed(turn.now.wall_ms, drill, whole.participants), wallet.wallet_id)
+            turn.store(DrillPassed(turn.now.wall_ms, drill, whole.participants), wallet.wallet_id)
 
     def tick(self, turn: Turn) -> None:
         """Destroy nonces that are too old, and forget what is over."""
@@ -297,6 +297,8 @@ class DrillDesk:
 
     @staticmethod
     def _tell(
-        kind: Kind, body: DrillNonces | DrillPsigs, wallet_id: bytes, letter: Letter, turn: Turn
+        kind: Kind, body: DrillNonces | DrillPsigs, wallet_id: bytes, message: Message, turn: Turn
     ) -> None:
-        turn.tell(kind, letter.header.sender, body, wallet_id=wallet_id, request_id=letter.header.request_id)
+        turn.send(
+            kind, message.header.sender, body, wallet_id=wallet_id, request_id=message.header.request_id
+        )

@@ -15,12 +15,12 @@ from cluster.judge.frozen import ONCE_IN_MS, Hold
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeSaid
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Freeze, Thaw
 from cluster.records.freezes import FreezeHeard, FreezeIssued, FreezeMoved
-from cluster.records.journal import FrozenKept, ThawedKept
+from cluster.records.journal import FrozenRecord, ThawedRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_carried
 from cluster.roster.roster import Roster
@@ -47,7 +47,7 @@ class Issued:
     said_ms: int | None = None
 
 
-class FreezeDesk:
+class FreezeHandler:
     """Freezes at one node."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
@@ -65,7 +65,7 @@ class FreezeDesk:
 
     # What the owner says.
 
-    def say(self, said: Freeze | Thaw, turn: Turn) -> None:
+    def send(self, said: Freeze | Thaw, turn: Turn) -> None:
         """Freeze or thaw here, and perhaps everywhere; ValueError when there is nothing to change."""
         wallet_id = said.wallet_id
         if wallet_id not in self._wallets:
@@ -83,41 +83,41 @@ class FreezeDesk:
         if isinstance(said, Freeze) is bool(own):
             return
         freezes, now_ms = isinstance(said, Freeze), turn.now.wall_ms
-        turn.note(FrozenKept(now_ms, "its owner froze it") if freezes else ThawedKept(now_ms), wallet_id)
+        turn.store(FrozenRecord(now_ms, "its owner froze it") if freezes else ThawedRecord(now_ms), wallet_id)
 
     def _issue(self, wallet_id: bytes, wanted_ms: int, turn: Turn) -> None:
         policy_ms, last = self._judge.budget_time(turn.now), self.issued.get(wallet_id)
         if last is not None and policy_ms < last.policy_ms + ONCE_IN_MS:
             left = remaining(last.policy_ms + ONCE_IN_MS - policy_ms)
             raise ValueError(f"this node froze it everywhere already, and may again in {left}")
-        turn.note(FreezeIssued(turn.now.wall_ms, turn.random(), wanted_ms, policy_ms), wallet_id)
+        turn.store(FreezeIssued(turn.now.wall_ms, turn.random(), wanted_ms, policy_ms), wallet_id)
 
     # What the coordinator carries.
 
-    def receive(self, letter: Letter, turn: Turn) -> bool:
+    def receive(self, message: Message, turn: Turn) -> bool:
         """Another's freeze, or a receipt for one of this node's; whether a wallet is frozen now that was not."""
-        inner = open_carried(letter.body, _CARRIED, "about a freeze")
+        inner = open_carried(message.body, _CARRIED, "about a freeze")
         check_cluster(inner, self._roster)
         if isinstance(inner.body, FreezeReceipt):
             self._receipt(inner, inner.body)
             return False
         assert isinstance(inner.body, FreezeSaid)
-        return self._hear(inner, inner.body, turn)
+        return self._receive(inner, inner.body, turn)
 
-    def _hear(self, inner: Letter, said: FreezeSaid, turn: Turn) -> bool:
+    def _receive(self, inner: Message, said: FreezeSaid, turn: Turn) -> bool:
         header, issuer = inner.header, inner.header.sender
         if issuer == self._me or self._roster.role_of(issuer) not in {"node", "person"}:
-            raise BadLetter("freeze-stranger", "it is not from another node or a person of the roster")
+            raise BadMessage("freeze-stranger", "it is not from another node or a person of the roster")
         if header.expires_at_ms > turn.now.wall_ms + FREEZE_LIFE_MS + CLOCK_SKEW_MS:
-            raise BadLetter("freeze-life", "a freeze that could be held back for more than an hour")
+            raise BadMessage("freeze-life", "a freeze that could be held back for more than an hour")
         code, hold, is_new = self._taken(inner, said, turn)
         left_ms = 0 if hold is None else hold.left_ms(self._judge.budget_time(turn.now))
         receipt = FreezeReceipt(said.freeze_id, issuer, code, left_ms)
         for coordinator in turn.coordinators:
-            turn.tell(Kind.FREEZE_RECEIPT, coordinator, receipt, wallet_id=header.wallet_id)
+            turn.send(Kind.FREEZE_RECEIPT, coordinator, receipt, wallet_id=header.wallet_id)
         return is_new
 
-    def _taken(self, inner: Letter, said: FreezeSaid, turn: Turn) -> tuple[str, Hold | None, bool]:
+    def _taken(self, inner: Message, said: FreezeSaid, turn: Turn) -> tuple[str, Hold | None, bool]:
         """What the receipt says, the issuer's newest freeze here, and whether it is this one, and new."""
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
@@ -137,20 +137,20 @@ class FreezeDesk:
         self._keep(inner, said, until_ms, turn)
         return "frozen", holds.find(header.wallet_id, header.sender, said.freeze_id), True
 
-    def _keep(self, inner: Letter, said: FreezeSaid, until_ms: int, turn: Turn) -> None:
+    def _keep(self, inner: Message, said: FreezeSaid, until_ms: int, turn: Turn) -> None:
         wallet_id, issuer = inner.header.wallet_id, inner.header.sender
         policy_ms = self._judge.budget_time(turn.now)
         sure = self._judge.clock_vouched
         entry = FreezeHeard(turn.now.wall_ms, inner.signed, said.freeze_id, issuer, policy_ms, until_ms, sure)
-        turn.note(entry, wallet_id)
+        turn.store(entry, wallet_id)
         text = f"{self._roster.name_of(issuer)} froze the wallet for {duration(until_ms - policy_ms)}"
         turn.notify(Notice(said.freeze_id, self._wallets[wallet_id].charter.name, text))
 
-    def _receipt(self, inner: Letter, receipt: FreezeReceipt) -> None:
+    def _receipt(self, inner: Message, receipt: FreezeReceipt) -> None:
         """A node's word on a freeze of this node's; one for another, or an earlier one, says nothing here."""
         issued = self.issued.get(inner.header.wallet_id)
         if self._roster.node(inner.header.sender) is None:
-            raise BadLetter("freeze-stranger", "a receipt that is from no node of the roster")
+            raise BadMessage("freeze-stranger", "a receipt that is from no node of the roster")
         if issued is not None and (receipt.issuer, receipt.freeze_id) == (self._me, issued.freeze_id):
             issued.receipts[inner.header.sender] = receipt
 
@@ -166,7 +166,7 @@ class FreezeDesk:
             issued.said_ms = turn.now.monotonic_ms
             said = FreezeSaid(issued.freeze_id, issued.wanted_ms)
             for coordinator in turn.coordinators:
-                turn.tell(Kind.FREEZE, coordinator, said, wallet_id=issued.wallet_id, life_ms=FREEZE_LIFE_MS)
+                turn.send(Kind.FREEZE, coordinator, said, wallet_id=issued.wallet_id, life_ms=FREEZE_LIFE_MS)
 
     def due(self, turn: Turn) -> int | None:
         """When to come again, on the monotonic clock."""
@@ -209,4 +209,4 @@ class FreezeDesk:
         # Not so when its issuer may freeze again: a hundred words of the owner must not put that off.
         heard_ms, until_ms = hold.heard_ms + gained_ms, hold.until_ms + gained_ms + SPREAD_MS
         moved = FreezeMoved(turn.now.wall_ms, hold.freeze_id, hold.issuer, heard_ms, until_ms, sure)
-        turn.note(moved, wallet_id)
+        turn.store(moved, wallet_id)

@@ -12,41 +12,41 @@ from cluster.machine.rest import Rest
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Ear, Identity, Letter, Mouth
+from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
 from cluster.messages.kinds import Kind
-from cluster.node.chain import ChainDesk
-from cluster.node.drills import DrillDesk
-from cluster.node.freezes import FreezeDesk
-from cluster.node.keygen import KeygenDesk
-from cluster.node.policies import PolicyDesk
-from cluster.node.rebuilding import HoldingDesk
+from cluster.node.chain import ChainHandler
+from cluster.node.drills import DrillHandler
+from cluster.node.freezes import FreezeHandler
+from cluster.node.keygen import KeygenHandler
+from cluster.node.policies import PolicyHandler
+from cluster.node.rebuilding import HoldingHandler
 from cluster.node.rescue_gate import RescueGate
-from cluster.node.reserving import ReserveDesk
-from cluster.node.signing import SigningDesk
-from cluster.node.swaps import SwapDesk
-from cluster.node.trials import TrialDesk
+from cluster.node.reserving import ReserveHandler
+from cluster.node.signing import SigningHandler
+from cluster.node.swaps import SwapHandler
+from cluster.node.trials import TrialHandler
 from cluster.node.vault import Vault
-from cluster.peers.clocks import ClockDesk
-from cluster.peers.heads import HeadDesk
-from cluster.peers.heartbeats import BeatDesk
+from cluster.peers.clocks import ClockHandler
+from cluster.peers.heads import HeadHandler
+from cluster.peers.heartbeats import BeatHandler
 from cluster.records.changes import ChangeListsProposed
-from cluster.records.clocks import ClockKept
+from cluster.records.clocks import ClockRecord
 from cluster.records.heads import PeerHeads
-from cluster.records.journal import ComplaintKept, PolicyListsKept, SignedKept, read
+from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, read
 from cluster.records.log import NO_ANCHOR, Anchored, Head
 from cluster.records.log import Body as Entry
-from cluster.records.past import Chain
-from cluster.records.snapshots import SnapshotKept
-from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
-from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
+from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
+from cluster.records.swaps import SwapLocked, SwapRecord
 from cluster.roster.roster import Roster
 
 
-class _Desk(Protocol):
-    def receive(self, letter: Letter, turn: Turn) -> None: ...
+class _Handler(Protocol):
+    def receive(self, message: Message, turn: Turn) -> None: ...
 
 
-class Desks:
+class Handlers:
     """The state of one node; `Node` adds the doors by which events come in."""
 
     def __init__(
@@ -58,7 +58,7 @@ class Desks:
         boot_id: bytes,
         vault: Vault,
         judge: Judge,
-        records: Chain,
+        records: RecordLog,
         rescuers: Iterable[bytes] = (),
         anchored: Anchored = NO_ANCHOR,
     ) -> None:
@@ -72,28 +72,28 @@ class Desks:
         coordinators = [entry.identity for entry in roster.coordinators]
         self._rescuers = frozenset(rescuers) - frozenset(coordinators)
         self._coordinators = (*coordinators, *sorted(self._rescuers))
-        self._mouth = Mouth(identity, roster.cluster_id, boot_id)
+        self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         # Heartbeats prove by their echoes that they are of now.
-        self._ear = Ear.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
+        self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
         self._vault = vault
         self._judge = judge
-        self.keygen = KeygenDesk(roster, self.me, boot_id, vault)
-        self.beats = BeatDesk(roster, self.me, judge, self.keygen.wallets)
+        self.keygen = KeygenHandler(roster, self.me, boot_id, vault)
+        self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self._chain = self.keygen.wallets, records
-        self.heads = HeadDesk(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
-        self.signing = SigningDesk(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
-        self.chain = ChainDesk(judge, wallets, self.signing.tickets, roster.network)
-        self._trials = TrialDesk(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
-        self._swaps = SwapDesk(roster, judge, self.signing.tickets)
+        self.heads = HeadHandler(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
+        self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
+        self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
+        self._trials = TrialHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
+        self._swaps = SwapHandler(roster, judge, self.signing.tickets)
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
-        self.policies = PolicyDesk(roster, self.me, judge, self.keygen.wallets)
-        self._clocks = ClockDesk(roster, self.me, boot_id, judge, self.keygen.wallets)
-        self.freezes = FreezeDesk(roster, self.me, judge, self.keygen.wallets)
-        self._holding = HoldingDesk(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
-        self.drills = DrillDesk(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
-        self._reserving = ReserveDesk(self.signing, self.beats, self.policies.heard)
+        self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets)
+        self._clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
+        self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
+        self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
+        self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
         self.courier = Courier()
-        self._desks = self._by_kind()
+        self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None
@@ -101,7 +101,7 @@ class Desks:
         self._rest = Rest()
         self._read_again()
 
-    def _by_kind(self) -> dict[int, _Desk]:
+    def _by_kind(self) -> dict[int, _Handler]:
         return {
             **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
             **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
@@ -115,19 +115,19 @@ class Desks:
     def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
         """Whether a start must read a record that is older than a snapshot."""
         match entry:
-            case ClockKept() | ComplaintKept() | SnapshotKept() | ChainFactsKept():
+            case ClockRecord() | ComplaintRecord() | SnapshotRecord() | ChainFactsRecord():
                 return False
             case ChainSeen() | SpentUnheard():
                 return self.chain.needs(entry)
-            case SwapKept() | SwapLocked():
+            case SwapRecord() | SwapLocked():
                 return self._judge.swaps.needs(entry, wallet_id)
             case PeerHeads():
                 return self.beats.needs(entry)
-            case PolicyListsKept(version=version):
+            case PolicyListsRecord(version=version):
                 return version == self.policies.profiles.kept[wallet_id].version
             case ChangeListsProposed():
                 return self.policies.own.needs(entry)
-            case SignedKept() if self._judge.needs(entry, wallet_id):
+            case SignedRecord() if self._judge.needs(entry, wallet_id):
                 return True
             case _:
                 return self.signing.tickets.needs(entry)
@@ -150,7 +150,7 @@ class Desks:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
         self.keygen.apply(entry, wallet_id)
         self.signing.tickets.apply(entry, wallet_id)
-        if isinstance(entry, SignedKept):
+        if isinstance(entry, SignedRecord):
             self._judge.book(entry, wallet_id)
         self._judge.apply(entry, wallet_id)
         self.policies.apply(entry, wallet_id)

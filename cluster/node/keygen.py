@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from cluster.machine.step import Question
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.hello import MAX_GREETED
 from cluster.messages.kinds import (
     NO_ID,
@@ -23,18 +23,18 @@ from cluster.messages.kinds import (
     KeygenStart,
     Kind,
     RecoveryAck,
-    SignedLetter,
+    SignedMessage,
 )
 from cluster.node.plans import SIGNED, Plan, Plans, Stage
 from cluster.node.vault import Vault
 from cluster.records.journal import (
     CharterAnswered,
-    CharterKept,
+    CharterRecord,
     CopyConfirmed,
     KeygenFailed,
     KeygenSecond,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
@@ -46,7 +46,7 @@ from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor
 
 
-class KeygenDesk:
+class KeygenHandler:
     """The keygen half of a node; it owns the wallets that exist."""
 
     def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault) -> None:
@@ -64,54 +64,54 @@ class KeygenDesk:
 
     # What the coordinator brings.
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one keygen letter from a coordinator; raises BadLetter when it makes no sense."""
-        match letter.body:
+    def receive(self, msg: Message, turn: Turn) -> None:
+        """Handle one keygen letter from a coordinator; raises BadMessage when it makes no sense."""
+        match msg.body:
             case KeygenPropose(request=request):
-                self._propose(letter, request, turn)
+                self._propose(msg, request, turn)
             case KeygenStart(consents=consents):
-                self._start(letter, consents, turn)
-            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_COORDINATOR1:
-                self._second(letter, message, turn)
-            case KeygenMessage(message=message) if letter.header.kind is Kind.KEYGEN_INVESTIGATION:
-                self._investigate(letter, message, turn)
+                self._start(msg, consents, turn)
+            case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_COORDINATOR1:
+                self._second(msg, message, turn)
+            case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_INVESTIGATION:
+                self._investigate(msg, message, turn)
             case KeygenCertificate():
-                self._certificate(letter, letter.body, turn)
+                self._certificate(msg, msg.body, turn)
             case KeygenFault(code=code):
-                self._called_off(letter, code, turn)
+                self._called_off(msg, code, turn)
             case KeygenFinal():
-                self._final(letter, letter.body, turn)
+                self._final(msg, msg.body, turn)
             case _:
-                raise BadLetter("letter-kind", f"a node has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node has no use for a {msg.header.kind.name}")
 
-    def _propose(self, letter: Letter, request: SignedLetter, turn: Turn) -> None:
+    def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
         inner = open_inner(request, Kind.KEYGEN_REQUEST)
         if self._roster.client(inner.header.sender) is None:
-            raise BadLetter("keygen-stranger", "the proposal is not from an enrolled client")
+            raise BadMessage("keygen-stranger", "the proposal is not from an enrolled client")
         if inner.header.cluster_id != self._roster.cluster_id:
-            raise BadLetter("letter-cluster", "the proposal is about another cluster")
+            raise BadMessage("letter-cluster", "the proposal is about another cluster")
         assert isinstance(inner.body, KeygenRequest)
         exact = inner.body.charter
         subject = digest(exact)
         plan = self.plans.get(subject)
         if plan is None:
             if inner.header.expires_at_ms < turn.now.wall_ms:
-                self._fault(letter, "keygen-expired", (), turn)  # late is nobody's fault
+                self._fault(message, "keygen-expired", (), turn)  # late is nobody's fault
                 return
             try:
                 charter = self._plans.consider(exact, turn.now.wall_ms)
-            except BadLetter as bad:
-                self._fault(letter, bad.code, (), turn)  # else the client would wait for this owner in vain
+            except BadMessage as bad:
+                self._fault(message, bad.code, (), turn)  # else the client would wait for this owner in vain
                 raise
-            turn.note(CharterKept(turn.now.wall_ms, request, exact), charter.wallet_id)
+            turn.store(CharterRecord(turn.now.wall_ms, request, exact), charter.wallet_id)
             plan = self.plans[subject]
             turn.ask(self.question(plan))
-        self._repeat(plan, letter.header.sender, turn)
+        self._repeat(plan, message.header.sender, turn)
 
     def _repeat(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
         """Say again whatever this stage has to say."""
         if plan.stage in {Stage.AGREED, Stage.RUNNING}:
-            self._say(
+            self._send(
                 Kind.KEYGEN_CONSENT,
                 KeygenConsent(plan.digest),
                 plan,
@@ -121,36 +121,36 @@ class KeygenDesk:
                 life_ms=plan_life(plan, turn),
             )
         elif plan.stage is Stage.UNDECIDED:
-            self._say(Kind.KEYGEN_MESSAGE2, KeygenMessage(plan.message2), plan, coordinator, turn)
+            self._send(Kind.KEYGEN_MESSAGE2, KeygenMessage(plan.message2), plan, coordinator, turn)
         elif plan.stage in {Stage.COPIED, Stage.COMPLETE}:
-            self._say(Kind.RECOVERY_ACK, RecoveryAck(plan.ack), plan, coordinator, turn)
+            self._send(Kind.RECOVERY_ACK, RecoveryAck(plan.ack), plan, coordinator, turn)
         elif plan.stage in {Stage.DECLINED, Stage.FAILED}:
             fault = plan.fault or KeygenFault(plan.code or "keygen-declined", ())
-            self._say(Kind.KEYGEN_FAULT, fault, plan, coordinator, turn)
+            self._send(Kind.KEYGEN_FAULT, fault, plan, coordinator, turn)
 
-    def _start(self, letter: Letter, consents: tuple[SignedLetter, ...], turn: Turn) -> None:
-        plan = self._plans.of(letter)
-        session_id = letter.header.session_id
+    def _start(self, message: Message, consents: tuple[SignedMessage, ...], turn: Turn) -> None:
+        plan = self._plans.of(message)
+        session_id = message.header.session_id
         if plan.stage not in {Stage.AGREED, Stage.RUNNING}:
-            self._repeat(plan, letter.header.sender, turn)
+            self._repeat(plan, message.header.sender, turn)
             return
         fault = consent_fault(consents, plan.charter, plan.digest, turn.now.wall_ms)
         if fault is not None:
-            raise BadLetter("keygen-consent", fault)
+            raise BadMessage("keygen-consent", fault)
         mine = open_inner(consents[self._index(plan)], Kind.KEYGEN_CONSENT)
         if mine.header.boot_id != self._boot_id and not plan.dealt:
-            self._repeat(plan, letter.header.sender, turn)
+            self._repeat(plan, message.header.sender, turn)
             return
         if session_id == NO_ID:
-            raise BadLetter("keygen-session", "it names no session")
+            raise BadMessage("keygen-session", "it names no session")
         if plan.session_id != session_id:
             try:
                 plan.message1 = self._first(plan, session_id, turn)
             except KeygenTrouble as trouble:
-                self._fail(letter, plan, trouble, turn)
+                self._fail(message, plan, trouble, turn)
                 return
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
-        self._say(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, letter.header.sender, turn)
+        self._send(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, message.header.sender, turn)
 
     def _first(self, plan: Plan, session_id: bytes, turn: Turn) -> bytes:
         entropy = self._vault.unseal(plan.charter.wallet_id, plan.dealt) if plan.dealt else turn.random()
@@ -163,70 +163,70 @@ class KeygenDesk:
         """
         if not plan.dealt:
             sealed = self._vault.seal(plan.charter.wallet_id, turn.random(), turn.random())
-            turn.note(KeygenDealt(turn.now.wall_ms, plan.digest, sealed), plan.charter.wallet_id)
+            turn.store(KeygenDealt(turn.now.wall_ms, plan.digest, sealed), plan.charter.wallet_id)
         message = KeygenMessage(self._first(plan, NO_ID, turn))
-        self._say(Kind.KEYGEN_MESSAGE1, message, plan, coordinator, turn, session=False)
+        self._send(Kind.KEYGEN_MESSAGE1, message, plan, coordinator, turn, session=False)
 
-    def _second(self, letter: Letter, message: bytes, turn: Turn) -> None:
-        plan = self._plans.of(letter)
-        coordinator = letter.header.sender
-        if plan.stage is Stage.UNDECIDED and plan.session_id == letter.header.session_id:
+    def _second(self, msg: Message, message: bytes, turn: Turn) -> None:
+        plan = self._plans.of(msg)
+        coordinator = msg.header.sender
+        if plan.stage is Stage.UNDECIDED and plan.session_id == msg.header.session_id:
             self._repeat(plan, coordinator, turn)
             return
-        if plan.fault is not None and plan.session_id == letter.header.session_id:
-            turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+        if plan.fault is not None and plan.session_id == msg.header.session_id:
+            turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
             return
-        if plan.stage is not Stage.RUNNING or plan.session_id != letter.header.session_id:
-            self._fault(letter, "keygen-lost", (), turn)
+        if plan.stage is not Stage.RUNNING or plan.session_id != msg.header.session_id:
+            self._fault(msg, "keygen-lost", (), turn)
             return
         if any(p.charter.index == plan.charter.index and p.stage in SIGNED for p in self.plans.values()):
             # Recovery data names host keys, not wallets: with two transcripts signed by one host key, either
             # would pass for both wallets, and one key would answer to two policies.
-            self._fail(letter, plan, KeygenTrouble("keygen-index"), turn)
+            self._fail(msg, plan, KeygenTrouble("keygen-index"), turn)
             return
         try:
             message2 = self._vault.keygen_second(plan.charter, plan.session_id, message, turn.random())
         except KeygenTrouble as trouble:
             if trouble.investigate:
                 plan.fault = KeygenFault(trouble.code, trouble.culprits)
-                turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+                turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
             else:
-                self._fail(letter, plan, trouble, turn)
+                self._fail(msg, plan, trouble, turn)
             return
         index = self._index(plan)
-        turn.note(
+        turn.store(
             KeygenSecond(turn.now.wall_ms, plan.digest, plan.session_id, index, message2),
             plan.charter.wallet_id,
         )
-        self._say(Kind.KEYGEN_MESSAGE2, KeygenMessage(message2), plan, coordinator, turn)
+        self._send(Kind.KEYGEN_MESSAGE2, KeygenMessage(message2), plan, coordinator, turn)
 
-    def _investigate(self, letter: Letter, message: bytes, turn: Turn) -> None:
-        plan = self._plans.of(letter)
-        if plan.stage is Stage.FAILED and plan.fault and plan.session_id == letter.header.session_id:
-            turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+    def _investigate(self, msg: Message, message: bytes, turn: Turn) -> None:
+        plan = self._plans.of(msg)
+        if plan.stage is Stage.FAILED and plan.fault and plan.session_id == msg.header.session_id:
+            turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
             return
-        if plan.stage is not Stage.RUNNING or plan.session_id != letter.header.session_id:
-            self._fault(letter, "keygen-lost", (), turn)
+        if plan.stage is not Stage.RUNNING or plan.session_id != msg.header.session_id:
+            self._fault(msg, "keygen-lost", (), turn)
             return
         try:
             trouble = self._vault.keygen_investigate(plan.charter, plan.session_id, message)
         except KeygenTrouble as lost:
             trouble = lost
-        self._fail(letter, plan, trouble, turn)
+        self._fail(msg, plan, trouble, turn)
 
-    def _certificate(self, letter: Letter, body: KeygenCertificate, turn: Turn) -> None:
-        plan = self._plans.of(letter)
+    def _certificate(self, message: Message, body: KeygenCertificate, turn: Turn) -> None:
+        plan = self._plans.of(message)
         if plan.stage is not Stage.UNDECIDED:
-            self._repeat(plan, letter.header.sender, turn)
+            self._repeat(plan, message.header.sender, turn)
             return
         try:
-            wallet, recovery_data = self._finish(plan, letter.header.session_id, body)
+            wallet, recovery_data = self._finish(plan, message.header.session_id, body)
         except KeygenTrouble as trouble:
-            self._fault(letter, trouble.code, trouble.culprits, turn)
+            self._fault(message, trouble.code, trouble.culprits, turn)
             return
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
         self._plans.just_made = wallet
-        turn.note(WalletKept(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
+        turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
         turn.ask(self.question(plan))
 
     def _finish(self, plan: Plan, session_id: bytes, body: KeygenCertificate) -> tuple[Wallet, bytes]:
@@ -242,27 +242,27 @@ class KeygenDesk:
             raise KeygenTrouble("keygen-addresses") from None
         return wallet, recovery_data
 
-    def _called_off(self, letter: Letter, code: str, turn: Turn) -> None:
+    def _called_off(self, message: Message, code: str, turn: Turn) -> None:
         """The coordinator says that the session ended; only a node that has not sent message 2 may believe it."""
-        if letter.header.request_id not in self.plans:
+        if message.header.request_id not in self.plans:
             return  # it was proposed and ended while this node was away
-        plan = self._plans.of(letter)
-        if plan.stage is Stage.RUNNING and plan.session_id == letter.header.session_id:
+        plan = self._plans.of(message)
+        if plan.stage is Stage.RUNNING and plan.session_id == message.header.session_id:
             self._vault.keygen_drop(plan.charter)
             plan.stage, plan.session_id, plan.message1 = Stage.AGREED, NO_ID, b""
             del code, turn
 
-    def _final(self, letter: Letter, body: KeygenFinal, turn: Turn) -> None:
-        plan = self._plans.of(letter)
+    def _final(self, message: Message, body: KeygenFinal, turn: Turn) -> None:
+        plan = self._plans.of(message)
         if plan.stage is Stage.COMPLETE:
             return  # an answer would be answered again, for ever
         if plan.stage is not Stage.COPIED:
-            self._repeat(plan, letter.header.sender, turn)
+            self._repeat(plan, message.header.sender, turn)
             return
         wallet = self.wallets[plan.charter.wallet_id]
         if body.recovery_data != wallet.recovery_data or not wallet.acknowledged(body.acks):
-            raise BadLetter("keygen-acks", "an acknowledgement is missing or for other recovery data")
-        turn.note(WalletComplete(turn.now.wall_ms, body.acks), plan.charter.wallet_id)
+            raise BadMessage("keygen-acks", "an acknowledgement is missing or for other recovery data")
+        turn.store(WalletComplete(turn.now.wall_ms, body.acks), plan.charter.wallet_id)
 
     # What the owner says.
 
@@ -273,7 +273,7 @@ class KeygenDesk:
             raise ValueError(f"the proposed wallet is {plan.stage}: there is nothing left to answer")
         if plan.expires_at_ms < turn.now.wall_ms:
             raise ValueError("the proposal has expired")
-        turn.note(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
+        turn.store(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
         for coordinator in turn.coordinators:
             self._repeat(plan, coordinator, turn)
         return plan.stage
@@ -286,7 +286,7 @@ class KeygenDesk:
         plan = self._plans.of_wallet(wallet_id)
         if plan.stage is Stage.MADE:
             ack = self._vault.acknowledge(wallet, turn.random())
-            turn.note(CopyConfirmed(turn.now.wall_ms, ack), wallet_id)
+            turn.store(CopyConfirmed(turn.now.wall_ms, ack), wallet_id)
         for coordinator in turn.coordinators:
             self._repeat(plan, coordinator, turn)
         return plan.stage
@@ -341,18 +341,18 @@ class KeygenDesk:
         assert index is not None  # checked when the charter was considered
         return index
 
-    def _fail(self, letter: Letter, plan: Plan, trouble: KeygenTrouble, turn: Turn) -> None:
+    def _fail(self, message: Message, plan: Plan, trouble: KeygenTrouble, turn: Turn) -> None:
         """The session ends without a key here; why, and who is to blame, is said as often as it is asked."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
-        turn.note(failed, plan.charter.wallet_id)
+        turn.store(failed, plan.charter.wallet_id)
         plan.fault = KeygenFault(trouble.code, trouble.culprits)
-        turn.reply(letter, Kind.KEYGEN_FAULT, plan.fault)
+        turn.reply(message, Kind.KEYGEN_FAULT, plan.fault)
 
-    def _fault(self, letter: Letter, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
-        turn.reply(letter, Kind.KEYGEN_FAULT, KeygenFault(code, culprits))
+    def _fault(self, message: Message, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
+        turn.reply(message, Kind.KEYGEN_FAULT, KeygenFault(code, culprits))
 
-    def _say(
+    def _send(
         self,
         kind: Kind,
         body: KeygenConsent | KeygenMessage | RecoveryAck | KeygenFault,
@@ -363,7 +363,7 @@ class KeygenDesk:
         session: bool = True,
         life_ms: int = 60_000,
     ) -> None:
-        turn.tell(
+        turn.send(
             kind,
             coordinator,
             body,

@@ -15,11 +15,11 @@ from cluster.machine.complaints import proof_in
 from cluster.machine.rest import SIGNING
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_letter
+from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleTold, Reserve
 from cluster.node.granting import heed_grant
-from cluster.node.handlers import Desks
+from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
     AddressesUsed,
     ClockConfirmed,
@@ -35,7 +35,7 @@ from cluster.node.owner_commands import (
 )
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
-from cluster.records.clocks import BootKept, ClockKept
+from cluster.records.clocks import BootRecord, ClockRecord
 from cluster.records.log import NO_WALLET
 from cluster.records.standing import snapshot_of
 from cluster.wallets.scheme_table import SCHEMES
@@ -47,26 +47,26 @@ MAX_CLOCK_JUMP_MS = 5_000
 """A larger jump of the wall clock against the monotonic one drops every nonce in memory."""
 
 
-class Node(Desks):
+class Node(Handlers):
     """One node of one cluster, over the records of its earlier runs."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """The first step after a start: remember it, say Hello, put what still waits for the owner."""
         turn = self._turn(now, entropy)
-        turn.note(BootKept(now.wall_ms, self._mouth.boot_id))
+        turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         self.heads.start(turn)
         self.signing.resume(turn)
         for question in self.questions(now):
             turn.ask(question)
         return self._end(turn)
 
-    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """A letter arrived from the holder of an identity key; whatever is wrong with it is a complaint."""
         turn = self._turn(now, entropy)
         try:
-            self.hear(sender, letter, signature, turn)
-        except BadLetter as bad:
-            self.complaints.add(sender, bad.code, turn, proof_in(sender, letter, signature, bad.code))
+            self.handle(sender, message, signature, turn)
+        except BadMessage as bad:
+            self.complaints.add(sender, bad.code, turn, proof_in(sender, message, signature, bad.code))
         return self._step(turn)
 
     def answer(self, answer: OwnerSays, now: Now, entropy: bytes) -> Step:
@@ -80,17 +80,17 @@ class Node(Desks):
                 if self.policies.propose(texts, answer.wallet_id, turn):
                     self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, ClockConfirmed):
-                self._hear_of_clock(turn)
+                self._receive_of_clock(turn)
             elif isinstance(answer, QuarantineEnded):
                 self.heads.end(answer.peer, turn)
             elif isinstance(answer, Freeze | Thaw):
-                self.freezes.say(answer, turn)
+                self.freezes.send(answer, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, GrantGiven | GrantEnded):
                 heed_grant(answer, self._judge.grants, self.keygen, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, Drafting | AddressesUsed):
-                self._remember(answer, turn)
+                self._store(answer, turn)
             elif self.policies.knows(answer.subject):
                 self.policies.answer(answer.subject, answer.yes, turn)
             elif answer.subject in self.keygen.plans:
@@ -109,10 +109,10 @@ class Node(Desks):
         """Time has passed: renew, expire, say Hello."""
         return self._end(self._turn(now, entropy))
 
-    def hear_chain(self, news: ChainNews, now: Now, entropy: bytes) -> Step:
+    def receive_chain(self, news: ChainNews, now: Now, entropy: bytes) -> Step:
         """The node's own source tells of the chain of blocks: what is open is judged by that."""
         turn = self._turn(now, entropy)
-        self.chain.hear(news, turn)
+        self.chain.receive(news, turn)
         self.signing.verdicts.judge_all(turn, quietly=True)
         return self._end(turn)
 
@@ -136,7 +136,7 @@ class Node(Desks):
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.counts_away(), self.heads.deeds, self._judge.choose(now)
-        turn.note(
+        turn.store(
             snapshot_of(
                 self._chain.standing(),
                 turn.head,
@@ -148,9 +148,9 @@ class Node(Desks):
             )
         )
         # The newest time on record may have been that of a signature.
-        turn.note(ClockKept(now.wall_ms, self._judge.budget_time(now)))
+        turn.store(ClockRecord(now.wall_ms, self._judge.budget_time(now)))
         # Nothing is judged in this step: what was put away is found only once the snapshot is on the disk.
-        self.heads.grow(turn.noted)
+        self.heads.grow(turn.stored)
         self.head = turn.head
         return turn.step(now.monotonic_ms)
 
@@ -188,10 +188,10 @@ class Node(Desks):
 
     # Inside.
 
-    def _remember(self, said: Drafting | AddressesUsed, turn: Turn) -> None:
+    def _store(self, said: Drafting | AddressesUsed, turn: Turn) -> None:
         """Put a draft in the shadow of the policy, or end that; or count addresses as used. Nothing decided changes."""
         if isinstance(said, AddressesUsed):
-            self._holding.say_used(said, turn)
+            self._holding.send_used(said, turn)
             return
         if said.wallet_id != NO_WALLET and said.wallet_id not in self.keygen.wallets:
             raise ValueError("no such wallet exists here")
@@ -199,9 +199,9 @@ class Node(Desks):
             texts = Texts(said.text, said.base, said.payees)
             self._judge.profiles.weigh(texts, said.wallet_id)
             said = Drafting(said.text, said.base, said.wallet_id, self._judge.profiles.lists_of(texts))
-        turn.note(said.entry(turn.now.wall_ms), said.wallet_id)
+        turn.store(said.entry(turn.now.wall_ms), said.wallet_id)
 
-    def _hear_of_clock(self, turn: Turn) -> None:
+    def _receive_of_clock(self, turn: Turn) -> None:
         """The owner's word sets the clock, and shortens no cooldown and no freeze."""
         gained_ms = self._clocks.confirm(turn, by_peers=False)
         self.policies.own.clock_set(gained_ms, turn)
@@ -210,7 +210,9 @@ class Node(Desks):
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         self._watch_clocks(now)
-        return Turn(now, entropy, self.head, self._mouth, self.heads.lineage, self._apply, self._coordinators)
+        return Turn(
+            now, entropy, self.head, self._message_signer, self.heads.lineage, self._apply, self._coordinators
+        )
 
     def _watch_clocks(self, now: Now) -> None:
         """A jump between the clocks may mean that this memory was copied or slept: its nonces must not live on."""
@@ -231,20 +233,20 @@ class Node(Desks):
         now = turn.now
         if self._judge.clock_in_doubt:  # what is signed in doubt is marked so in the same commit
             self._rest.disturb()
-        rest_due = self._rest.tick(self._wake_desks, turn)
+        rest_due = self._rest.tick(self._wake_handlers, turn)
         due = self.signing.verdicts.tick(turn)
         wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
         if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
-                turn.tell(Kind.HELLO, coordinator, self._hello(turn))
+                turn.send(Kind.HELLO, coordinator, self._hello(turn))
             if self.heads.speaks:
-                self.beats.say(self.heads.deeds, turn, self.chain.tip)
+                self.beats.send(self.heads.deeds, turn, self.chain.tip)
             self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS
-        self.heads.grow(turn.noted)
+        self.heads.grow(turn.stored)
         self.head = turn.head
         return turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
 
-    def _wake_desks(self, turn: Turn) -> tuple[int | None, ...]:
+    def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         if self._clocks.tick(turn):
             gained_ms = self._clocks.confirm(turn, by_peers=True)
             self.policies.own.clock_vouched(gained_ms, turn)
@@ -275,16 +277,16 @@ class Node(Desks):
             wallets=tuple(self.policies.state_of(plan) for plan in self.keygen.begun),
         )
 
-    def hear(self, sender: bytes, letter: bytes, signature: bytes, turn: Turn) -> None:
-        """Take a coordinator's letter, from the wire or out of a bundle; BadLetter says what is wrong with it."""
+    def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
+        """Take a coordinator's letter, from the wire or out of a bundle; BadMessage says what is wrong with it."""
         if sender not in self._coordinators:
-            raise BadLetter("letter-stranger", "a node listens only to its coordinators")
-        opened = open_letter(letter, signature, sender)
+            raise BadMessage("letter-stranger", "a node listens only to its coordinators")
+        opened = open_message(message, signature, sender)
         if "coordinator" not in KINDS[opened.header.kind].senders:
-            raise BadLetter("letter-role", f"a coordinator may not send a {opened.header.kind.name}")
+            raise BadMessage("letter-role", f"a coordinator may not send a {opened.header.kind.name}")
         if isinstance(opened.body, Hello):
-            self.beats.clocks.hear(sender, opened.body.clock_ms, turn.now)
-        self._ear.check(opened.header, turn.now.wall_ms)
+            self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
+        self._verifier.check(opened.header, turn.now.wall_ms)
         if sender in self._rescuers:
             self._rescues.check(opened)
         else:
@@ -292,28 +294,30 @@ class Node(Desks):
         self.beats.heard_coordinator(turn)
         self._handle(opened, turn)
 
-    def _handle(self, letter: Letter, turn: Turn) -> None:
-        kind = letter.header.kind
+    def _handle(self, message: Message, turn: Turn) -> None:
+        kind = message.header.kind
         if kind not in SIGNING:
             self._rest.disturb()
-        if isinstance(letter.body, Hello):
-            if letter.body.protocol != PROTOCOL_VERSION or letter.body.schemes != SCHEMES:
-                raise BadLetter("version-mismatch", "the coordinator speaks other versions")
-            self.policies.greeted(letter, turn)
-        elif kind in self._desks:
-            self._desks[kind].receive(letter, turn)
+        if isinstance(message.body, Hello):
+            if message.body.protocol != PROTOCOL_VERSION or message.body.schemes != SCHEMES:
+                raise BadMessage("version-mismatch", "the coordinator speaks other versions")
+            self.policies.greeted(message, turn)
+        elif kind in self._handlers:
+            self._handlers[kind].receive(message, turn)
         elif kind is Kind.FREEZE_RELAY:
-            if self.freezes.receive(letter, turn):
+            if self.freezes.receive(message, turn):
                 self.signing.verdicts.judge_all(turn)
-        elif isinstance(letter.body, HeldAsk):
-            self._holding.asked(letter, letter.body, turn)
-        elif isinstance(letter.body, Beats):
-            self.beats.receive(letter.body, turn)
-        elif isinstance(letter.body, Reserve):
-            self._reserving.receive(letter, letter.body, turn)
-        elif isinstance(letter.body, BundleTold):
-            self.courier.hear(letter, letter.body)
+        elif isinstance(message.body, HeldAsk):
+            self._holding.asked(message, message.body, turn)
+        elif isinstance(message.body, Beats):
+            self.beats.receive(message.body, turn)
+        elif isinstance(message.body, Reserve):
+            self._reserving.receive(message, message.body, turn)
+        elif isinstance(message.body, BundleTold):
+            self.courier.receive(message, message.body)
         elif (
-            kind is not Kind.PROPOSE or self.signing.has_end(letter) or not self.chain.puts_off(letter, turn)
+            kind is not Kind.PROPOSE
+            or self.signing.has_end(message)
+            or not self.chain.puts_off(message, turn)
         ):
-            self.signing.receive(letter, turn)
+            self.signing.receive(message, turn)

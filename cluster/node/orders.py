@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, encode
+from cluster.messages.codec import BadMessage, Message, encode
 from cluster.messages.kinds import (
     NO_ID,
     Final,
@@ -26,9 +26,9 @@ from cluster.node.ticket import Ticket, TicketTrace
 from cluster.node.tickets import Tickets, gone, tell
 from cluster.node.vault import NoncesGone, Vault, nonces_of, reserved_for
 from cluster.node.verdicts import Verdicts
-from cluster.peers.heartbeats import BeatDesk
-from cluster.records.held import SessionKept
-from cluster.records.journal import FinalKept, SignedKept
+from cluster.peers.heartbeats import BeatHandler
+from cluster.records.held import SessionRecord
+from cluster.records.journal import FinalRecord, SignedRecord
 from cluster.requests.approvals import Approval, read_approval
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject
@@ -52,7 +52,7 @@ class Orders:
         judge: Judge,
         tickets: Tickets,
         verdicts: Verdicts,
-        beats: BeatDesk,
+        beats: BeatHandler,
     ) -> None:
         self._roster = roster
         self._me = me
@@ -62,51 +62,51 @@ class Orders:
         self._verdicts = verdicts
         self._beats = beats
 
-    def order(self, letter: Letter, order: Order, turn: Turn) -> None:
+    def order(self, message: Message, order: Order, turn: Turn) -> None:
         """Sign the session that is ordered, once; or say what stands against it."""
-        ticket = self._tickets.of(letter)
+        ticket = self._tickets.of(message)
         subject = ticket.subject
         order_digest = digest(encode(order))
         stored = next((kept for kept in ticket.signed.values() if kept.order_digest == order_digest), None)
         if stored is not None:
-            self._say_psigs(ticket, stored, letter.header.sender, turn)
+            self._send_psigs(ticket, stored, message.header.sender, turn)
             return
         try:
             approvals = self._read_order(ticket, order, turn)
             signers = _signers(subject, approvals, order)
-            holder = _holder(subject, approvals, signers, letter.header.sender, turn.now.wall_ms)
-        except BadLetter as bad:
+            holder = _holder(subject, approvals, signers, message.header.sender, turn.now.wall_ms)
+        except BadMessage as bad:
             if bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
-            gone(letter, bad.code, turn)  # slowness is nobody's fault, and others wait for an answer
+            gone(message, bad.code, turn)  # slowness is nobody's fault, and others wait for an answer
             return
-        fault = self._fault_of(ticket, approvals, letter.header.sender, holder, turn)
+        fault = self._fault_of(ticket, approvals, message.header.sender, holder, turn)
         stored = self._stored(ticket, approvals, signers)
         if stored is not None:
-            self._say_psigs(ticket, stored, letter.header.sender, turn)
+            self._send_psigs(ticket, stored, message.header.sender, turn)
             return
-        offline = {a.identity for a in approvals if a.signed != NO_ID and holder != letter.header.sender}
+        offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
         doubted = self._beats.approved((a.verdict_letter for a in approvals), turn, offline)
         if doubted:
             # They stood in an order: its coordinator gets fresh ones.
-            self._verdicts.drop_nonces(ticket, letter.header.sender)
-            gone(letter, SIGNER_DOUBTED, turn, doubted)
+            self._verdicts.drop_nonces(ticket, message.header.sender)
+            gone(message, SIGNER_DOUBTED, turn, doubted)
             return
         if fault is not None:
-            gone(letter, fault, turn)
+            gone(message, fault, turn)
             return
         self._verdicts.judge_again(ticket, turn)
         if not ticket.judgement.approves:
-            self._verdicts.say_verdict(ticket, letter.header.sender, turn)
+            self._verdicts.send_verdict(ticket, message.header.sender, turn)
             return
         short = self._lacks(ticket, approvals)
         if short is not None:
-            gone(letter, short, turn)
-            self._verdicts.say_verdict(
-                ticket, letter.header.sender, turn
+            gone(message, short, turn)
+            self._verdicts.send_verdict(
+                ticket, message.header.sender, turn
             )  # its conditions may be newer than the order
             return
-        self._sign(ticket, signers, order_digest, letter.header.sender, holder, turn)
+        self._sign(ticket, signers, order_digest, message.header.sender, holder, turn)
         self._beats.keep(
             [said for a in approvals if (said := statement_of(a.verdict_letter)) is not None], turn
         )
@@ -130,18 +130,18 @@ class Orders:
         )
         ids = [approval.participant for approval in approvals]
         if any(a >= b for a, b in pairwise(ids)):
-            raise BadLetter("order-signers", "the signers are not in order, or one stands twice")
+            raise BadMessage("order-signers", "the signers are not in order, or one stands twice")
         if charter.participant(self._me) not in ids:
-            raise BadLetter("order-signers", "this node is not among the signers")
+            raise BadMessage("order-signers", "this node is not among the signers")
         if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-            raise BadLetter(
+            raise BadMessage(
                 "order-signers", f"{len(ids)} nodes and {len(order.outsiders)} outsiders that make no quorum"
             )
         return approvals
 
     def _stored(
         self, ticket: Ticket, approvals: tuple[Approval, ...], signers: tuple[Signer, ...]
-    ) -> SignedKept | None:
+    ) -> SignedRecord | None:
         """What this node answered in this very session, if it did.
 
         The tasks of another quorum are work: it is not done for nonces with which this node never signed.
@@ -189,15 +189,15 @@ class Orders:
         kept = self.keep(ticket, session_id, order_digest, (pubnonces, psigs), turn)
         if subject.route.outsiders:
             self._keep_session(ticket, signers, kept, turn)
-        self._say_psigs(ticket, kept, coordinator, turn)
+        self._send_psigs(ticket, kept, coordinator, turn)
 
     def keep(
         self, ticket: Ticket, session_id: bytes, order_digest: bytes, part: Part, turn: Turn
-    ) -> SignedKept:
+    ) -> SignedRecord:
         """Remember partial signatures, and with them the booking in the budget."""
         subject, (pubnonces, psigs) = ticket.subject, part
         next_receive, next_change = subject.next_indexes
-        kept = SignedKept(
+        kept = SignedRecord(
             at_ms=turn.now.wall_ms,
             request_id=subject.request_id,
             spend_id=subject.spend_id,
@@ -220,21 +220,21 @@ class Orders:
         )
         keep_swaps(self._judge, subject, turn, is_signed=True)
         keep_facts(ticket, turn)
-        turn.note(kept, subject.wallet.wallet_id)
+        turn.store(kept, subject.wallet.wallet_id)
         return kept
 
     def _keep_session(
-        self, ticket: Ticket, signers: tuple[Signer, ...], kept: SignedKept, turn: Turn
+        self, ticket: Ticket, signers: tuple[Signer, ...], kept: SignedRecord, turn: Turn
     ) -> None:
         """Somebody signs it last, perhaps days later, and the coordinator may forget it until then."""
         me = ticket.subject.wallet.charter.participant(self._me)
         parts = tuple(
             SignerPart(s.participant, s.pubnonces, kept.psigs if s.participant == me else ()) for s in signers
         )
-        entry = SessionKept(kept.at_ms, kept.request_id, kept.session_id, parts)
-        turn.note(entry, ticket.subject.wallet.wallet_id)
+        entry = SessionRecord(kept.at_ms, kept.request_id, kept.session_id, parts)
+        turn.store(entry, ticket.subject.wallet.wallet_id)
 
-    def _say_psigs(self, ticket: Ticket, kept: SignedKept, coordinator: bytes, turn: Turn) -> None:
+    def _send_psigs(self, ticket: Ticket, kept: SignedRecord, coordinator: bytes, turn: Turn) -> None:
         tell(
             Kind.PARTIAL_SIGNATURES,
             PartialSignatures(kept.psigs, kept.policy_digest),
@@ -244,17 +244,17 @@ class Orders:
             session_id=kept.session_id,
         )
 
-    def final(self, letter: Letter, final: Final, turn: Turn) -> None:
+    def final(self, message: Message, final: Final, turn: Turn) -> None:
         """The end of a request: believed only when these signatures finish the very transaction."""
-        ticket = self._tickets.of(letter)
+        ticket = self._tickets.of(message)
         subject = ticket.subject
         try:
             transaction = subject.finalise(Signed(final.signatures, final.signers))
         except BadRequest as bad:
-            raise BadLetter("final-invalid", str(bad)) from None
+            raise BadMessage("final-invalid", str(bad)) from None
         if transaction != final.transaction:
-            raise BadLetter("final-invalid", "the transaction is not what these signatures finish")
-        kept = FinalKept(
+            raise BadMessage("final-invalid", "the transaction is not what these signatures finish")
+        kept = FinalRecord(
             turn.now.wall_ms,
             subject.request_id,
             final.signatures,
@@ -264,35 +264,35 @@ class Orders:
         )
         self._verdicts.drop_nonces(ticket)
         keep_swaps(self._judge, subject, turn, is_signed=True)
-        turn.note(kept, subject.wallet.wallet_id)
+        turn.store(kept, subject.wallet.wallet_id)
         for other in self._roster.coordinators:
-            if other.identity != letter.header.sender:
-                self.tell_final(self._tickets.ended[subject.request_id], other.identity, turn)
+            if other.identity != message.header.sender:
+                self.send_final(self._tickets.ended[subject.request_id], other.identity, turn)
 
     @staticmethod
-    def tell_final(trace: TicketTrace, coordinator: bytes, turn: Turn) -> None:
+    def send_final(trace: TicketTrace, coordinator: bytes, turn: Turn) -> None:
         """Say how a request ended to a coordinator that may not know."""
         assert trace.final is not None  # asked for only where it ended so
-        turn.tell_of(trace, Kind.HELD_FINAL, coordinator, trace.final)
+        turn.send_about(trace, Kind.HELD_FINAL, coordinator, trace.final)
 
-    def after_end(self, trace: TicketTrace, letter: Letter, turn: Turn) -> None:
+    def after_end(self, trace: TicketTrace, message: Message, turn: Turn) -> None:
         """A letter about a request that has ended: an order that was answered gets the stored answer again."""
-        if letter.header.wallet_id != trace.wallet_id:
-            raise BadLetter("letter-wallet", "the request was about another wallet")
-        if isinstance(letter.body, Final):
+        if message.header.wallet_id != trace.wallet_id:
+            raise BadMessage("letter-wallet", "the request was about another wallet")
+        if isinstance(message.body, Final):
             return
-        order_digest = digest(encode(letter.body))
+        order_digest = digest(encode(message.body))
         stored = next((kept for kept in trace.signed.values() if kept.order_digest == order_digest), None)
         if stored is None and trace.final is not None:
-            self.tell_final(trace, letter.header.sender, turn)
+            self.send_final(trace, message.header.sender, turn)
             return
         if stored is None:
-            gone(letter, "nonces-closed", turn)
+            gone(message, "nonces-closed", turn)
             return
-        turn.tell_of(
+        turn.send_about(
             trace,
             Kind.PARTIAL_SIGNATURES,
-            letter.header.sender,
+            message.header.sender,
             PartialSignatures(stored.psigs, stored.policy_digest),
             session_id=stored.session_id,
         )
@@ -309,7 +309,7 @@ def _signers(subject: Subject, approvals: tuple[Approval, ...], order: Order) ->
     signers = inside + subject.outside(quorum)
     # `admits` has found these quorums among those whose outsiders committed; a session without one would be another.
     if frozenset(signer.participant for signer in signers) != quorum:
-        raise BadLetter("order-signers", "somebody of the quorum neither approved nor committed")
+        raise BadMessage("order-signers", "somebody of the quorum neither approved nor committed")
     return signers
 
 
@@ -326,5 +326,5 @@ def _holder(
         return reserved_for(coordinator)
     # A coordinator of release 1 passes on nonces that name any session: they count as ordinary ones.
     if any(approval.verdict.expires_at_ms < wall_ms for approval in approvals):
-        raise BadLetter("approval-expired", "a signer's approval has expired")
+        raise BadMessage("approval-expired", "a signer's approval has expired")
     return coordinator

@@ -14,9 +14,9 @@ from functools import partial
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts, texts_of
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
-from cluster.messages.offline import TRIP_MS
+from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
 from cluster.messages.states import ChangeState
 from cluster.records.changes import (
@@ -24,10 +24,10 @@ from cluster.records.changes import (
     ChangeEnded,
     ChangeListsProposed,
     ChangeProposed,
-    ConsentKept,
+    ConsentRecord,
 )
 from cluster.records.log import Body
-from cluster.requests.policy_changes import Consent, Terms, consent_in, lacking, may_say, rule_of
+from cluster.requests.policy_changes import Consent, Terms, consent_in, lacking, may_send, rule_of
 from cluster.roster.roster import Roster
 from policy.budget.clock import SPREAD_MS
 from policy.comparing.diff import Diff
@@ -108,7 +108,7 @@ class Changes:
                 pending = self.find(change_id)
                 if pending is not None:
                     pending.since_ms, pending.sure = since_ms, sure
-            case ConsentKept(change_id=change_id, yes=True):
+            case ConsentRecord(change_id=change_id, yes=True):
                 pending = self.find(change_id)
                 if pending is not None:
                     pending.agreed.add(entry.who)
@@ -196,7 +196,7 @@ class Changes:
             base=texts.base,
             sure=self._judge.clock_vouched,
         )
-        turn.note(entry, wallet_id)
+        turn.store(entry, wallet_id)
         self._announce(self.pending[wallet_id], turn)
         if self._announced_at_ms is None:
             self._announced_at_ms = turn.now.monotonic_ms
@@ -242,32 +242,32 @@ class Changes:
         # What peers' words may part by too: an owner's word between two of them must win nothing, nor a hundred.
         since_ms = pending.since_ms + gained_ms + SPREAD_MS
         delayed = ChangeDelayed(turn.now.wall_ms, pending.terms.id, since_ms, sure)
-        turn.note(delayed, pending.terms.wallet_id)
+        turn.store(delayed, pending.terms.wallet_id)
 
     # What others say.
 
-    def hear(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """Somebody agrees to a change of this node's, or cancels it."""
-        consent = consent_in(letter, self._roster, self._me)
+        consent = consent_in(message, self._roster, self._me)
         pending = self.find(consent.change_id)
         if pending is None:
             ended = self.ended.get(consent.change_id)
             if ended is None:
-                raise BadLetter("change-unknown", "no such change was proposed here")
+                raise BadMessage("change-unknown", "no such change was proposed here")
             for coordinator in self._coordinators:
-                turn.tell(Kind.POLICY_ENDED, coordinator, ended, wallet_id=letter.header.wallet_id)
+                turn.send(Kind.POLICY_ENDED, coordinator, ended, wallet_id=message.header.wallet_id)
             return
-        if letter.header.wallet_id != pending.terms.wallet_id:
-            raise BadLetter("change-wallet", "the change is about another wallet")
+        if message.header.wallet_id != pending.terms.wallet_id:
+            raise BadMessage("change-wallet", "the change is about another wallet")
         rule = self.standing(pending, 0).rule
-        if not may_say(rule, self._roster, consent.who, consent.yes):
-            raise BadLetter("change-role", "the policy in force gives the sender no say in this")
-        self._count(consent, pending, letter, turn)
+        if not may_send(rule, self._roster, consent.who, consent.yes):
+            raise BadMessage("change-role", "the policy in force gives the sender no say in this")
+        self._count(consent, pending, message, turn)
 
-    def _count(self, consent: Consent, pending: Pending, letter: Letter, turn: Turn) -> None:
+    def _count(self, consent: Consent, pending: Pending, message: Message, turn: Turn) -> None:
         if not consent.yes or consent.who not in pending.agreed:
-            turn.note(
-                ConsentKept(turn.now.wall_ms, consent.change_id, consent.who, consent.yes, letter.signed),
+            turn.store(
+                ConsentRecord(turn.now.wall_ms, consent.change_id, consent.who, consent.yes, message.signed),
                 pending.terms.wallet_id,
             )
         if not consent.yes:
@@ -278,7 +278,7 @@ class Changes:
         ):  # their device waits for it; a node says its yes again
             receipt = PolicyReceipt(consent.change_id, consent.who)
             for coordinator in self._coordinators:
-                turn.tell(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
+                turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
     def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
         """Enough nodes tell an offline one that they have known of its change for so long."""
@@ -342,7 +342,7 @@ class Changes:
     def _adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
         policy_ms = self._judge.budget_time(turn.now)
         kept = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
-        turn.note(kept, wallet_id)
+        turn.store(kept, wallet_id)
         self._judge.profiles.listed_since(wallet_id)  # now, and not with the next payment
 
     def _end_overtaken(self, turn: Turn) -> None:
@@ -355,10 +355,10 @@ class Changes:
 
     def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
         terms = pending.terms
-        turn.note(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
+        turn.store(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
         how = PolicyEnded(terms.id, code, by)
         for coordinator in self._coordinators:
-            turn.tell(Kind.POLICY_ENDED, coordinator, how, wallet_id=terms.wallet_id)
+            turn.send(Kind.POLICY_ENDED, coordinator, how, wallet_id=terms.wallet_id)
 
     def _announce(self, pending: Pending, turn: Turn, *coordinators: bytes) -> None:
         """Tell these coordinators of a change, or all."""
@@ -378,6 +378,6 @@ class Changes:
             counts_from_ms=pending.since_ms,
             in_doubt=self._judge.clock_in_doubt,
         )
-        life_ms = TRIP_MS if self.is_offline else ANNOUNCED_MS
+        life_ms = ROUND_TRIP_MS if self.is_offline else ANNOUNCED_MS
         for coordinator in coordinators or self._coordinators:
-            turn.tell(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=life_ms)
+            turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=life_ms)

@@ -13,13 +13,21 @@ from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts
 from cluster.machine.step import Notice, Question
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, stored_letter
+from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
-from cluster.messages.offline import TRIP_MS
+from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.states import ChangeState
 from cluster.records.changes import ChangeAnswered, ChangeEnded, ChangeHeard
 from cluster.records.log import NO_WALLET, Body
-from cluster.requests.policy_changes import Reading, Terms, in_words, may_say, read_change, roles_of, terms_of
+from cluster.requests.policy_changes import (
+    Reading,
+    Terms,
+    in_words,
+    may_send,
+    read_change,
+    roles_of,
+    terms_of,
+)
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -86,7 +94,7 @@ class HeardChanges:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
         match entry:
             case ChangeHeard(letter=inner):
-                self._take(_heard(stored_letter(inner), entry.at_ms))
+                self._take(_heard(stored_message(inner), entry.at_ms))
             case ChangeAnswered(change_id=change_id, yes=yes) if change_id in self.heard:
                 self.heard[change_id].answered = yes
             case ChangeEnded(change_id=change_id, code=code) if change_id in self.heard:
@@ -116,13 +124,13 @@ class HeardChanges:
 
     # What the coordinator brings.
 
-    def hear_change(self, letter: Letter, turn: Turn) -> None:
+    def receive_change(self, message: Message, turn: Turn) -> None:
         """A node announces a change; those who may agree are asked, everybody is told."""
-        body = self._from_a_node(letter)
+        body = self._from_a_node(message)
         assert isinstance(body, PolicyChange)
-        if letter.header.expires_at_ms < turn.now.wall_ms:
-            raise BadLetter("letter-expired", "the announcement expired; compare the clocks")
-        heard = _heard(letter, turn.now.wall_ms)
+        if message.header.expires_at_ms < turn.now.wall_ms:
+            raise BadMessage("letter-expired", "the announcement expired; compare the clocks")
+        heard = _heard(message, turn.now.wall_ms)
         known = self.heard.get(heard.terms.id)
         if known is not None:
             if heard.until_ms > known.until_ms:
@@ -132,15 +140,15 @@ class HeardChanges:
             return
         unreadable = self._unreadable.get(heard.terms.id)
         if unreadable is not None:
-            raise BadLetter(unreadable.code, "it could not be read when it came first")
+            raise BadMessage(unreadable.code, "it could not be read when it came first")
         if self._crowded(heard.terms.node, turn.now.wall_ms):
-            raise BadLetter("change-crowded", "this node announces too many changes")
+            raise BadMessage("change-crowded", "this node announces too many changes")
         try:
             reading = self._compare(heard)
-        except BadLetter as bad:
+        except BadMessage as bad:
             self._unreadable[heard.terms.id] = _Unreadable(heard.terms.node, turn.now.wall_ms, bad.code)
             raise
-        turn.note(ChangeHeard(turn.now.wall_ms, letter.signed), heard.terms.wallet_id)
+        turn.store(ChangeHeard(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
         self._readings[heard.terms.id] = reading
         turn.notify(Notice(heard.terms.id, self._wallet(heard), self._headline(heard)))
         if self.asked(heard):
@@ -148,7 +156,7 @@ class HeardChanges:
 
     def _repeat(self, known: Heard, turn: Turn) -> None:
         if known.answered is not None and not known.over:
-            self._say(known, known.answered, turn)
+            self._send(known, known.answered, turn)
 
     def _crowded(self, node: bytes, wall_ms: int) -> bool:
         """Whether so many of this node's were read within a day, or could not be: each costs seconds at worst."""
@@ -158,26 +166,26 @@ class HeardChanges:
         unreadable = sum(one.node == node for one in self._unreadable.values())
         return sum(one.heard_at_ms > since_ms for one in theirs) + unreadable >= MAX_HEARD
 
-    def hear_ended(self, letter: Letter, turn: Turn) -> None:
+    def receive_ended(self, message: Message, turn: Turn) -> None:
         """A node says how its change ended; one that was never heard of here is nobody's business."""
-        body = self._from_a_node(letter)
+        body = self._from_a_node(message)
         assert isinstance(body, PolicyEnded)
         heard = self.heard.get(body.change_id)
         if heard is None or heard.ended == body.code:
             return
-        if heard.terms.node != letter.header.sender:
-            raise BadLetter("change-node", "only the node that changes says how it ended")
+        if heard.terms.node != message.header.sender:
+            raise BadMessage("change-node", "only the node that changes says how it ended")
         if heard.ended:
             return
-        turn.note(ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), heard.terms.wallet_id)
+        turn.store(ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), heard.terms.wallet_id)
 
-    def _from_a_node(self, letter: Letter) -> object:
-        sender = letter.header.sender
-        if letter.header.cluster_id != self._roster.cluster_id:
-            raise BadLetter("letter-cluster", "it is about another cluster")
+    def _from_a_node(self, message: Message) -> object:
+        sender = message.header.sender
+        if message.header.cluster_id != self._roster.cluster_id:
+            raise BadMessage("letter-cluster", "it is about another cluster")
         if self._roster.node(sender) is None or sender == self._me:
-            raise BadLetter("change-stranger", "only another node announces a change of its policy")
-        return letter.body
+            raise BadMessage("change-stranger", "only another node announces a change of its policy")
+        return message.body
 
     # What the owner says.
 
@@ -186,17 +194,17 @@ class HeardChanges:
         heard = self.heard[change_id]
         if heard.over or heard.answered is False:
             raise ValueError(f"the change is {heard.state}: there is nothing left to answer")
-        if not may_say(self.reading(heard).rule, self._roster, self._me, yes):
+        if not may_send(self.reading(heard).rule, self._roster, self._me, yes):
             role = "".join(roles_of(self._roster, self._me))
             raise ValueError(f"the policy in force there gives {role} no say in this")
         if heard.answered != yes:
-            turn.note(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
-        self._say(heard, yes, turn)
+            turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
+        self._send(heard, yes, turn)
 
-    def _say(self, heard: Heard, yes: bool, turn: Turn) -> None:
+    def _send(self, heard: Heard, yes: bool, turn: Turn) -> None:
         body = PolicyConsent(heard.terms.node, heard.terms.id, yes)
         for coordinator in self._coordinators:
-            turn.tell(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
+            turn.send(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
 
     # What there is.
 
@@ -212,8 +220,8 @@ class HeardChanges:
             rule = self.reading(heard).rule
         except ValueError:
             return []
-        yes = heard.answered is None and may_say(rule, self._roster, self._me, True)
-        return ["consent"] * yes + ["cancel"] * may_say(rule, self._roster, self._me, False)
+        yes = heard.answered is None and may_send(rule, self._roster, self._me, True)
+        return ["consent"] * yes + ["cancel"] * may_send(rule, self._roster, self._me, False)
 
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
         """Every change that waits for this node's owner, and is still announced."""
@@ -227,7 +235,7 @@ class HeardChanges:
         if found is None:
             try:
                 found = self._readings[heard.terms.id] = self._compare(heard)
-            except BadLetter as bad:
+            except BadMessage as bad:
                 raise ValueError(str(bad)) from None
         return found
 
@@ -256,11 +264,13 @@ class HeardChanges:
         return "every wallet" if heard.terms.wallet_id == NO_WALLET else known
 
     def _compare(self, heard: Heard) -> Reading:
-        """Read both texts; BadLetter unless they load and are what the digests say."""
+        """Read both texts; BadMessage unless they load and are what the digests say."""
         return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)))
 
 
-def _heard(letter: Letter, at_ms: int) -> Heard:
-    assert isinstance(letter.body, PolicyChange)  # the kind of the letter says so
+def _heard(message: Message, at_ms: int) -> Heard:
+    assert isinstance(message.body, PolicyChange)  # the kind of the letter says so
     # An offline node dates it by the coordinator's word: one from far ahead would replace every later change.
-    return Heard(terms_of(letter), letter.body, at_ms, min(letter.header.expires_at_ms, at_ms + TRIP_MS))
+    return Heard(
+        terms_of(message), message.body, at_ms, min(message.header.expires_at_ms, at_ms + ROUND_TRIP_MS)
+    )

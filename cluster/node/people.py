@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
-from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedLetter
+from cluster.messages.codec import BadMessage, Message
+from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedMessage
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.node.verdicts import Verdicts
-from cluster.records.journal import PersonSaidKept
+from cluster.records.journal import PersonSaidRecord
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
 
@@ -28,12 +28,12 @@ class People:
         self._tickets = tickets
         self._verdicts = verdicts
 
-    def hear(self, letter: Letter, word: SignedLetter, turn: Turn) -> None:
-        """A person's word about a request of ours; BadLetter says what is wrong with any other."""
+    def receive(self, message: Message, word: SignedMessage, turn: Turn) -> None:
+        """A person's word about a request of ours; BadMessage says what is wrong with any other."""
         said = read_person(word, self._roster, turn.now.wall_ms)
-        if self._tickets.trace(letter.header.request_id) is not None:
+        if self._tickets.trace(message.header.request_id) is not None:
             return  # its end is known to all, and there is nothing left to say
-        ticket = self._tickets.of(letter)
+        ticket = self._tickets.of(message)
         subject = ticket.subject
         check_person_about(
             said,
@@ -43,15 +43,15 @@ class People:
         )
         if self._tickets.people.is_news(said):
             self._keep(ticket, said, turn)
-        self._acknowledge(ticket, said.header.sender, letter.header.sender, turn)
+        self._acknowledge(ticket, said.header.sender, message.header.sender, turn)
 
-    def _keep(self, ticket: Ticket, said: Letter, turn: Turn) -> None:
+    def _keep(self, ticket: Ticket, said: Message, turn: Turn) -> None:
         body, subject = said.body, ticket.subject
         assert isinstance(body, PersonSays)
         # Counted from when it was said: else a coordinator that held it back could make it count for longer.
         age_ms = max(0, turn.now.wall_ms - body.said_at_ms)
         policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
-        turn.note(PersonSaidKept(turn.now.wall_ms, said.signed, policy_ms), subject.wallet.wallet_id)
+        turn.store(PersonSaidRecord(turn.now.wall_ms, said.signed, policy_ms), subject.wallet.wallet_id)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
                 self._verdicts.again(other, turn, "person-said")
@@ -59,8 +59,8 @@ class People:
     def _acknowledge(self, ticket: Ticket, person: bytes, coordinator: bytes, turn: Turn) -> None:
         stated = self._tickets.people.stated(ticket.subject.spend_id, person)
         if stated is None:
-            raise BadLetter("person-spend", "nothing is kept of it")
-        turn.tell_of(
+            raise BadMessage("person-spend", "nothing is kept of it")
+        turn.send_about(
             ticket,
             Kind.PERSON_RECEIPT,
             coordinator,

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.judge.judgement import PersonWord
-from cluster.messages.codec import Letter
-from cluster.messages.kinds import PersonSays, SignedLetter
+from cluster.judge.judgement import PersonReply
+from cluster.messages.codec import Message
+from cluster.messages.kinds import PersonSays, SignedMessage
 
 MAX_WORDS = 64
 """How often one person may change or renew a word about one spend; then only a no is heard. Each is on the disk."""
@@ -25,11 +25,11 @@ class Stated:
     `rejection` is an earlier no to another PSBT of the spend, which this yes lifts for its own PSBT only.
     """
 
-    word: PersonWord
+    word: PersonReply
     said_at_ms: int
     until_ms: int
     count: int
-    letter: Letter
+    letter: Message
     freezes: int
     psbt_id: bytes
     rejection: Stated | None
@@ -40,7 +40,7 @@ class Stated:
         return self.rejection if self.word.yes else self
 
 
-class PeopleWords:
+class PeopleReplies:
     """By spend id and identity key."""
 
     def __init__(self) -> None:
@@ -63,11 +63,11 @@ class PeopleWords:
         """No request for this spend is left, and nobody says no to it."""
         self._stated.pop(spend_id, None)
 
-    def is_news(self, letter: Letter) -> bool:
+    def is_news(self, message: Message) -> bool:
         """Whether this word is newer than what is kept, and may be kept; of two said at once the no is newer."""
-        body = letter.body
+        body = message.body
         assert isinstance(body, PersonSays)
-        old = self.stated(body.spend_id, letter.header.sender)
+        old = self.stated(body.spend_id, message.header.sender)
         if old is None:
             return True
         if old.count >= MAX_WORDS and (body.yes or not old.word.yes):
@@ -75,32 +75,32 @@ class PeopleWords:
         return (body.said_at_ms, not body.yes) > (old.said_at_ms, not old.word.yes)
 
     def keep(
-        self, letter: Letter, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
+        self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
         """Keep a word that is news: by the policy's clock since then, and a yes no longer than its request."""
-        body, header = letter.body, letter.header
+        body, header = message.body, message.header
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, header.sender)
         rejection = old.standing_no if old is not None and body.yes else None
         self._stated.setdefault(body.spend_id, {})[header.sender] = Stated(
-            PersonWord(header.sender, body.yes, policy_ms),
+            PersonReply(header.sender, body.yes, policy_ms),
             body.said_at_ms,
             min(header.expires_at_ms, request_until_ms),
             1 if old is None else old.count + 1,
-            letter,
+            message,
             freezes,
             psbt_id,
             rejection if rejection is not None and rejection.psbt_id != psbt_id else None,
         )
 
-    def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedLetter, ...]:
+    def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedMessage, ...]:
         """The newest words about a spend that were said of this request, as they were signed."""
         stated = self._stated.get(spend_id, {}).values()
         return tuple(one.letter.signed for one in stated if one.letter.header.request_id == request_id)
 
     def of(
         self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
-    ) -> tuple[PersonWord, ...]:
+    ) -> tuple[PersonReply, ...]:
         """Return what counts now for one PSBT of a spend. A yes must have come after so many `freezes` of the wallet.
 
         A request that is `begun` may be signed already, so it ends under the same words.

@@ -10,22 +10,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadLetter, Letter, decode, stored_letter
-from cluster.messages.kinds import NO_ID, KeygenFault, SignedLetter
+from cluster.messages.codec import BadMessage, Message, decode, stored_message
+from cluster.messages.kinds import NO_ID, KeygenFault, SignedMessage
 from cluster.messages.states import Stage as Stage  # noqa: PLC0414 - it comes with a Plan
 from cluster.node.vault import Vault
 from cluster.records.journal import (
     CharterAnswered,
-    CharterKept,
+    CharterRecord,
     CopyConfirmed,
-    FinalKept,
+    FinalRecord,
     KeygenFailed,
     KeygenSecond,
-    SignedKept,
-    UsedKept,
+    SignedRecord,
+    UsedRecord,
     WalletBorn,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
@@ -64,7 +64,7 @@ class Plan:
     sealed: bytes = b""
     ack: bytes = b""
     acks: tuple[bytes, ...] = ()
-    request: tuple[SignedLetter, ...] = ()
+    request: tuple[SignedMessage, ...] = ()
     fault: KeygenFault | None = None
     made_ms: int = 0
     dealt: bytes = b""
@@ -91,8 +91,8 @@ class Plans:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
         match entry:
-            case CharterKept(charter=exact, request=request):
-                expires = stored_letter(request).header.expires_at_ms
+            case CharterRecord(charter=exact, request=request):
+                expires = stored_message(request).header.expires_at_ms
                 plan = Plan(decode(exact, Charter), exact, Stage.PROPOSED, expires, request=(request,))
                 self.all[digest(exact)] = plan
             case CharterAnswered(charter_digest=subject, yes=yes):
@@ -104,7 +104,7 @@ class Plans:
                 self.all[subject].dealt = sealed
             case KeygenFailed(charter_digest=subject, code=code):
                 self.all[subject].stage, self.all[subject].code = Stage.FAILED, code
-            case WalletKept(charter=exact, recovery_data=sealed):
+            case WalletRecord(charter=exact, recovery_data=sealed):
                 plan = self._take_wallet(exact, sealed, wallet_id)
                 plan.made_ms = entry.at_ms if plan.request else 0
             case WalletBorn(made_ms=made_ms):
@@ -119,7 +119,7 @@ class Plans:
                 plan = self.of_wallet(wallet_id)
                 plan.stage, plan.acks = Stage.COMPLETE, acks
                 self._wallets[wallet_id] = self.wallets[wallet_id].with_acks()
-            case SignedKept() | FinalKept() | UsedKept():
+            case SignedRecord() | FinalRecord() | UsedRecord():
                 used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
                 self._wallets[wallet_id] = used
             case _:
@@ -140,27 +140,27 @@ class Plans:
         """The plan of a wallet that exists."""
         return next(plan for plan in self.all.values() if plan.charter.wallet_id == wallet_id and plan.sealed)
 
-    def of(self, letter: Letter) -> Plan:
-        """The plan that a letter is about; BadLetter when there is none."""
-        plan = self.all.get(letter.header.request_id)
+    def of(self, message: Message) -> Plan:
+        """The plan that a letter is about; BadMessage when there is none."""
+        plan = self.all.get(message.header.request_id)
         if plan is None:
-            raise BadLetter("keygen-unknown", "no such wallet was proposed here")
+            raise BadMessage("keygen-unknown", "no such wallet was proposed here")
         return plan
 
     def consider(self, exact: bytes, wall_ms: int) -> Charter:
-        """A charter that makes sense here; BadLetter says why another does not."""
+        """A charter that makes sense here; BadMessage says why another does not."""
         try:
             charter = decode(exact, Charter)
             check_charter(charter, self._roster)
             check_new(charter)
         except (RosterError, ValueError) as error:
-            raise BadLetter("keygen-charter", str(error)) from None
+            raise BadMessage("keygen-charter", str(error)) from None
         if charter.participant(self._me) is None:
-            raise BadLetter("keygen-charter", "this node is not a member")
+            raise BadMessage("keygen-charter", "this node is not a member")
         try:
             check_named_wallets(charter, known_keys(finished(self.wallets)))
         except RosterError as error:
-            raise BadLetter("keygen-leaf", str(error)) from None
+            raise BadMessage("keygen-leaf", str(error)) from None
         for other in self.all.values():
             same_wallet = other.charter.wallet_id == charter.wallet_id
             same_index = other.charter.index == charter.index and other.stage in SIGNED
@@ -170,8 +170,8 @@ class Plans:
                 Stage.COMPLETE,
             }
             if same_wallet or same_index or same_name:
-                raise BadLetter("keygen-charter", "its wallet id, host key index or name is in use")
+                raise BadMessage("keygen-charter", "its wallet id, host key index or name is in use")
         waiting = (p for p in self.all.values() if p.stage is Stage.PROPOSED and p.expires_at_ms >= wall_ms)
         if sum(1 for _ in waiting) >= MAX_PROPOSED or len(self.all) >= MAX_PLANS:
-            raise BadLetter("keygen-busy", "too many proposed wallets wait for the owner")
+            raise BadMessage("keygen-busy", "too many proposed wallets wait for the owner")
         return charter

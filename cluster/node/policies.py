@@ -8,7 +8,7 @@ from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Profiles, Texts
 from cluster.machine.step import Question
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind, WalletState
 from cluster.node.own_changes import Changes
 from cluster.node.peer_changes import HeardChanges
@@ -22,7 +22,7 @@ from cluster.wallets.wallet import Wallet
 _CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
 
 
-class PolicyDesk:
+class PolicyHandler:
     """What is in force here, what waits to be, and what the others are about to change."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
@@ -77,19 +77,19 @@ class PolicyDesk:
         else:
             self.own.cancel(change_id, turn)
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """What the coordinator carries: a letter of another node or a person about a change."""
-        inner = open_carried(letter.body, _CARRIED, "about a policy")
+        inner = open_carried(message.body, _CARRIED, "about a policy")
         if inner.header.kind is Kind.POLICY_CHANGE:
-            self.heard.hear_change(inner, turn)
+            self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:
-            self.own.hear(inner, turn)
+            self.own.receive(inner, turn)
         else:
-            self.heard.hear_ended(inner, turn)
+            self.heard.receive_ended(inner, turn)
 
-    def greeted(self, letter: Letter, turn: Turn) -> None:
+    def greeted(self, message: Message, turn: Turn) -> None:
         """The coordinator says that it is there."""
-        self.own.greeted(letter.header.sender, letter.header.boot_id, turn)
+        self.own.greeted(message.header.sender, message.header.boot_id, turn)
 
     def tick(self, turn: Turn) -> bool:
         """What time brings; whether the policy changed."""

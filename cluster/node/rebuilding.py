@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.held import (
     MAX_HELD_PARTS,
     MAX_HELD_REQUESTS,
@@ -18,17 +18,17 @@ from cluster.messages.held import (
     HeldAsk,
     HeldList,
     HeldParts,
+    HeldReply,
     HeldRequest,
     HeldWallet,
     HeldWalletId,
-    HeldWord,
 )
 from cluster.messages.hello import RESTART_EVERY_MS
-from cluster.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedLetter
+from cluster.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedMessage
 from cluster.node.owner_commands import AddressesUsed
 from cluster.node.plans import Plan
 from cluster.node.tickets import Tickets, tell
-from cluster.records.journal import UsedKept
+from cluster.records.journal import UsedRecord
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -42,7 +42,7 @@ SILENT_AFTER_MS = 30_000
 """A coordinator that is not heard for this long may have lost what it had."""
 
 
-class HoldingDesk:
+class HoldingHandler:
     """One node's side of giving a coordinator its memory back."""
 
     def __init__(
@@ -60,25 +60,25 @@ class HoldingDesk:
         self._offered_at_ms: int | None = None
         self._round = 0
 
-    def heard(self, letter: Letter, turn: Turn) -> None:
+    def heard(self, message: Message, turn: Turn) -> None:
         """A coordinator speaks: one that started anew may know nothing, and at its first Hello is told everything.
 
         So is every one of a wallet that is new: it may have been made by another.
         """
-        header = letter.header
+        header = message.header
         coordinator = header.sender
         self._heard_at_ms[coordinator] = turn.now.monotonic_ms
         if self._starts(coordinator, header.boot_id, turn.now.monotonic_ms):
             self._told.pop(coordinator, None)
             for holders in self._holders.values():
                 holders.discard(coordinator)
-        if isinstance(letter.body, Propose):
-            self._proposed(coordinator, header.request_id, letter.body.request, turn)
+        if isinstance(message.body, Propose):
+            self._proposed(coordinator, header.request_id, message.body.request, turn)
         if header.kind is Kind.HELLO and self._told.get(coordinator) != set(self._wallets):
             # What it still has it proposed before it said Hello, so the rest is what it lacks.
             self._tell_list(coordinator, turn)
 
-    def say_used(self, said: AddressesUsed, turn: Turn) -> None:
+    def send_used(self, said: AddressesUsed, turn: Turn) -> None:
         """The owner says which addresses are used: here at once, and coordinators hear it at their next Hello.
 
         They count what so many nodes say as sign. Raises ValueError for a wallet or a number that makes no sense.
@@ -87,15 +87,15 @@ class HoldingDesk:
         if wallet is None:
             raise ValueError("no such wallet exists here")
         used = wallet.said_used(said.next_receive, said.next_change)
-        turn.note(UsedKept(turn.now.wall_ms, *used.next_indexes), said.wallet_id)
+        turn.store(UsedRecord(turn.now.wall_ms, *used.next_indexes), said.wallet_id)
         self._told.clear()
 
-    def asked(self, letter: Letter, ask: HeldAsk, turn: Turn) -> None:
+    def asked(self, message: Message, ask: HeldAsk, turn: Turn) -> None:
         """A coordinator asks for what it lacks; what is not here any more is left out.
 
         Where it asks for nothing, it wants to know anew what there is, with the addresses that are used by now.
         """
-        coordinator = letter.header.sender
+        coordinator = message.header.sender
         if not ask.wallets and not ask.requests and self._gives(NO_ID, coordinator, turn):
             self._tell_list(coordinator, turn)
         for plan in self._plans.values():
@@ -167,7 +167,7 @@ class HoldingDesk:
         requests = tuple(self._orphans(turn.now))
         if wallets:
             held = HeldList(wallets[-MAX_HELD_WALLETS:], requests[-MAX_HELD_REQUESTS:])
-            turn.tell(Kind.HELD_LIST, coordinator, held)
+            turn.send(Kind.HELD_LIST, coordinator, held)
 
     def _tell_wallet(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
         """With what proves it: everybody's acknowledgement, who proposed it, or this node's own."""
@@ -175,12 +175,12 @@ class HoldingDesk:
             return
         wallet = self._wallets[plan.charter.wallet_id]
         held = HeldWallet(plan.exact, wallet.recovery_data, plan.acks, () if plan.acks else plan.request)
-        turn.tell(Kind.HELD_WALLET, coordinator, held, wallet_id=wallet.wallet_id)
+        turn.send(Kind.HELD_WALLET, coordinator, held, wallet_id=wallet.wallet_id)
         if plan.ack and not plan.acks:
             ack = RecoveryAck(plan.ack)
-            turn.tell(Kind.RECOVERY_ACK, coordinator, ack, wallet_id=wallet.wallet_id, request_id=plan.digest)
+            turn.send(Kind.RECOVERY_ACK, coordinator, ack, wallet_id=wallet.wallet_id, request_id=plan.digest)
 
-    def _proposed(self, coordinator: bytes, request_id: bytes, request: SignedLetter, turn: Turn) -> None:
+    def _proposed(self, coordinator: bytes, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
         """It has the request now; when it had not before, it may lack what people said, and what was signed of it."""
         holders = self._holders.setdefault(request_id, set())
         ticket = self._tickets.whole.get(request_id)
@@ -191,7 +191,7 @@ class HoldingDesk:
             return
         holders.add(coordinator)
         for word in self._tickets.people.letters(ticket.subject.spend_id, request_id):
-            tell(Kind.HELD_WORD, HeldWord(word), ticket, coordinator, turn)
+            tell(Kind.HELD_WORD, HeldReply(word), ticket, coordinator, turn)
         for session_id, signers in list(ticket.sessions.items())[-MAX_HELD_PARTS:]:
             parts = HeldParts(signers)
             tell(Kind.HELD_PARTS, parts, ticket, coordinator, turn, session_id=session_id)

@@ -8,8 +8,8 @@ from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
 from cluster.messages.kinds import NO_ID
 from cluster.node.vault import Vault
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import CopyConfirmed, RosterKept, WalletComplete, WalletKept, note
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import CopyConfirmed, RosterRecord, WalletComplete, WalletRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
@@ -39,7 +39,10 @@ def records_again(
     except BackupError as error:
         raise ConfigError(str(error)) from None
     vault = Vault(keys.secrets, keys.sealing_key())
-    records = [note(RosterKept(at_ms, read[0][0].roster)), note(RecoveredKept(at_ms, confirmed=False), NO_ID)]
+    records = [
+        note(RosterRecord(at_ms, read[0][0].roster)),
+        note(RecoveredRecord(at_ms, confirmed=False), NO_ID),
+    ]
     recovered: dict[bytes, Wallet] = {}
     for backup, wallet in wallets:
         charter = wallet.charter
@@ -53,7 +56,7 @@ def records_again(
         sealed = vault.seal(charter.wallet_id, backup.recovery_data, random(32))
         ack = vault.acknowledge(wallet, random(32))
         records += [
-            note(WalletKept(at_ms, backup.charter, sealed), charter.wallet_id),
+            note(WalletRecord(at_ms, backup.charter, sealed), charter.wallet_id),
             note(CopyConfirmed(at_ms, ack), charter.wallet_id),
         ]
         if backup.acks:

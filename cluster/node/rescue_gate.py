@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
-from cluster.messages.codec import BadLetter, Letter, open_inner
-from cluster.messages.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedLetter
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedMessage
 from cluster.messages.offline import BundleTold, Reserve
 from cluster.messages.signing import Final, Order
 from cluster.node.tickets import Tickets
@@ -31,12 +31,12 @@ def may_rescue(judge: Judge, wallet_id: bytes, spend: Spend) -> bool:
     return profile is not None and is_rescue(profile, spend)
 
 
-def check_asker(roster: Roster, inner: Letter) -> None:
-    """BadLetter unless a request of this cluster comes from a client, or from a node, which may ask for rescues."""
+def check_asker(roster: Roster, inner: Message) -> None:
+    """BadMessage unless a request of this cluster comes from a client, or from a node, which may ask for rescues."""
     if roster.role_of(inner.header.sender) not in {"client", "node"}:
-        raise BadLetter("request-stranger", "the request is not from an enrolled client")
+        raise BadMessage("request-stranger", "the request is not from an enrolled client")
     if inner.header.cluster_id != roster.cluster_id:
-        raise BadLetter("letter-cluster", "the request is about another cluster")
+        raise BadMessage("letter-cluster", "the request is about another cluster")
 
 
 def may_ask(roster: Roster, judge: Judge, subject: Subject) -> bool:
@@ -57,21 +57,21 @@ class RescueGate:
         self._wallets = wallets
         self._tickets = tickets
 
-    def check(self, letter: Letter) -> None:
-        """Let a letter pass that is about a rescue, or about nothing; BadLetter for any other."""
-        if letter.header.kind in _OF_NODES:
+    def check(self, message: Message) -> None:
+        """Let a letter pass that is about a rescue, or about nothing; BadMessage for any other."""
+        if message.header.kind in _OF_NODES:
             return
-        match letter.body:
+        match message.body:
             case Hello() | Busy() | Gone() | BundleTold():
                 return
             case Propose(request=request):
                 self._propose(request)
             case NonceRequest() | Order() | Final() | PersonRelay() | Reserve():
-                self._about(letter.header.request_id)
+                self._about(message.header.request_id)
             case _:
-                raise _refusal(f"a {letter.header.kind.name}")
+                raise _refusal(f"a {message.header.kind.name}")
 
-    def _propose(self, request: SignedLetter) -> None:
+    def _propose(self, request: SignedMessage) -> None:
         inner = open_inner(request, Kind.REQUEST)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None:
@@ -92,5 +92,5 @@ class RescueGate:
             raise _refusal("a request that is no rescue")
 
 
-def _refusal(what: str) -> BadLetter:
-    return BadLetter("rescue-only", f"whoever gathers a rescue has no business with {what}")
+def _refusal(what: str) -> BadMessage:
+    return BadMessage("rescue-only", f"whoever gathers a rescue has no business with {what}")

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     NO_ID,
     Busy,
@@ -19,7 +19,7 @@ from cluster.messages.kinds import (
     Order,
     PersonRelay,
     Propose,
-    SignedLetter,
+    SignedMessage,
 )
 from cluster.node.orders import Orders
 from cluster.node.people import People
@@ -27,9 +27,9 @@ from cluster.node.ticket import State
 from cluster.node.tickets import Tickets
 from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
-from cluster.peers.heads import ROLLBACK, UNPROVEN, HeadDesk
-from cluster.peers.heartbeats import BeatDesk
-from cluster.records.past import Chain
+from cluster.peers.heads import ROLLBACK, UNPROVEN, HeadHandler
+from cluster.peers.heartbeats import BeatHandler
+from cluster.records.past import RecordLog
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -40,7 +40,7 @@ ASK_AGAIN_MS = 2_000
 """When to ask a recovered node again that does not know yet which lineage it is."""
 
 
-class SigningDesk:
+class SigningHandler:
     """The signing half of a node."""
 
     def __init__(
@@ -50,73 +50,73 @@ class SigningDesk:
         vault: Vault,
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
-        heads: HeadDesk,
-        beats: BeatDesk,
-        chain: Chain,
+        heads: HeadHandler,
+        beats: BeatHandler,
+        chain: RecordLog,
     ) -> None:
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
         self.verdicts = Verdicts(roster, me, vault, judge, wallets, self.tickets, heads)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
-        self._ends: dict[bytes, Letter] = {}
+        self._ends: dict[bytes, Message] = {}
         self._people = People(roster, judge, self.tickets, self.verdicts)
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
-        """Handle one signing letter from a coordinator; raises BadLetter when it makes no sense."""
-        if isinstance(letter.body, Propose) and not self._heads.speaks:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle one signing letter from a coordinator; raises BadMessage when it makes no sense."""
+        if isinstance(message.body, Propose) and not self._heads.speaks:
             # A verdict says where the chain stands: in a lineage that is not its own it would look like a second end.
-            turn.reply(letter, Kind.BUSY, Busy(ASK_AGAIN_MS))
+            turn.reply(message, Kind.BUSY, Busy(ASK_AGAIN_MS))
             return
-        ended = self.tickets.trace(letter.header.request_id)
-        if ended is not None and isinstance(letter.body, NonceRequest | Order | Final):
-            self.orders.after_end(ended, letter, turn)
+        ended = self.tickets.trace(message.header.request_id)
+        if ended is not None and isinstance(message.body, NonceRequest | Order | Final):
+            self.orders.after_end(ended, message, turn)
             return
-        if ended is not None and ended.final is not None and isinstance(letter.body, Propose):
-            self.orders.tell_final(ended, letter.header.sender, turn)
+        if ended is not None and ended.final is not None and isinstance(message.body, Propose):
+            self.orders.send_final(ended, message.header.sender, turn)
             return
-        match letter.body:
+        match message.body:
             case Propose(request=request):
-                self._propose(letter, request, turn)
+                self._propose(message, request, turn)
             case NonceRequest():
-                self.verdicts.nonces(letter, turn)
+                self.verdicts.nonces(message, turn)
             case Order():
-                self.orders.order(letter, letter.body, turn)
-            case Final() if letter.header.request_id not in self.tickets.whole:
-                self._ends[letter.header.sender] = (
-                    letter  # it was signed without this node: what it was follows
+                self.orders.order(message, message.body, turn)
+            case Final() if message.header.request_id not in self.tickets.whole:
+                self._ends[message.header.sender] = (
+                    message  # it was signed without this node: what it was follows
                 )
             case Final():
-                self.orders.final(letter, letter.body, turn)
+                self.orders.final(message, message.body, turn)
             case PersonRelay(word=word):
-                self._people.hear(letter, word, turn)
+                self._people.receive(message, word, turn)
             case Busy() | Gone():
                 pass
             case _:
-                raise BadLetter("letter-kind", f"a node has no use for a {letter.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node has no use for a {message.header.kind.name}")
 
-    def has_end(self, letter: Letter) -> bool:
+    def has_end(self, message: Message) -> bool:
         """Whether the coordinator has said how this request ended: so it asks for no judgement, and comes only once."""
-        end = self._ends.get(letter.header.sender)
-        return end is not None and end.header.request_id == letter.header.request_id
+        end = self._ends.get(message.header.sender)
+        return end is not None and end.header.request_id == message.header.request_id
 
-    def _propose(self, letter: Letter, request: SignedLetter, turn: Turn) -> None:
+    def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
         """Judge a request and say so; of one that has its transaction already, only keep what this node thinks.
 
         An unneeded node hears of a payment once it is made, its end first. A coordinator that lies about the end
         gets the verdict after all.
         """
-        has_ended = self.has_end(letter)
-        end = self._ends.pop(letter.header.sender, None)
-        self.verdicts.propose(letter, request, turn, silently=has_ended)
-        ticket = self.tickets.whole.get(letter.header.request_id)
+        has_ended = self.has_end(message)
+        end = self._ends.pop(message.header.sender, None)
+        self.verdicts.propose(message, request, turn, silently=has_ended)
+        ticket = self.tickets.whole.get(message.header.request_id)
         if end is None or not has_ended or ticket is None:
             return
         assert isinstance(end.body, Final)
         try:
             self.orders.final(end, end.body, turn)
-        except BadLetter:
-            self.verdicts.speak(ticket, letter.header.sender, turn)
+        except BadMessage:
+            self.verdicts.speak(ticket, message.header.sender, turn)
             raise
 
     def heed_head(self, turn: Turn) -> None:

@@ -6,7 +6,7 @@ from itertools import islice
 
 from cluster.judge.judgement import NOTHING_SAID, Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
 from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.requests.request_store import HasQuota
@@ -20,27 +20,27 @@ def keep_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -
     if subject.spend.swaps:
         facts, wallet_id = judge.facts(subject, NOTHING_SAID, turn.now), subject.wallet.wallet_id
         for entry in judge.swaps.news_in(facts, wallet_id, turn.now.wall_ms, is_signed=is_signed):
-            turn.note(entry, wallet_id)
+            turn.store(entry, wallet_id)
 
 
-class SwapDesk:
+class SwapHandler:
     """Answers questions for swaps, within the hour as many as a client's requests may fail."""
 
-    def __init__(self, roster: Roster, judge: Judge, shelf: HasQuota) -> None:
-        self._roster, self._judge, self._tries = roster, judge, Tries(shelf)
+    def __init__(self, roster: Roster, judge: Judge, request_store: HasQuota) -> None:
+        self._roster, self._judge, self._tries = roster, judge, Tries(request_store)
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """A coordinator brings a client's question."""
-        assert isinstance(letter.body, SwapsRelay)
-        inner = open_inner(letter.body.letter, Kind.SWAPS_ASK)
+        assert isinstance(message.body, SwapsRelay)
+        inner = open_inner(message.body.letter, Kind.SWAPS_ASK)
         header, asked = inner.header, inner.body
         assert isinstance(asked, SwapsAsk)
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadLetter("request-stranger", "the question is not from an enrolled client")
+            raise BadMessage("request-stranger", "the question is not from an enrolled client")
         if header.expires_at_ms < turn.now.wall_ms or not self._tries.one_more(
             header.sender, turn.now.wall_ms
         ):
             return
         terms = islice(self._judge.swaps.terms_of(header.wallet_id), asked.skip, asked.skip + PAGE)
         said = SwapsSaid(header.sender, asked.skip, tuple(terms))
-        turn.tell_of(header, Kind.SWAPS_SAID, letter.header.sender, said)
+        turn.send_about(header, Kind.SWAPS_SAID, message.header.sender, said)

@@ -15,19 +15,19 @@ from msgspec.structs import replace
 
 from cluster.judge.judgement import Judgement
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import (
     MAX_CODES,
     NO_ID,
     Decision,
     HeldFinal,
     Request,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
     Verdict,
 )
 from cluster.node.vault import Batch
-from cluster.records.journal import JudgedKept, SignedKept, WaitKept
+from cluster.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.request_store import MAY_BE_SIGNED, Trace, used_up
@@ -55,22 +55,22 @@ class Ticket:
     often it ordered (`orders`).
     """
 
-    letter: Letter
+    letter: Message
     wallet: Wallet
     expires_at_ms: int
     made_at_ms: int
     judgement: Judgement = field(default_factory=Judgement.nothing_yet)
-    judged: JudgedKept | None = None
+    judged: JudgedRecord | None = None
     facts_kept: ChainFacts | None = None
     state: State = State.OPEN
-    signed: dict[bytes, SignedKept] = field(default_factory=dict)
+    signed: dict[bytes, SignedRecord] = field(default_factory=dict)
     said_no: bool = False
     sessions: dict[bytes, tuple[SignerPart, ...]] = field(default_factory=dict)
     verdict_until_ms: int = 0
     batches: dict[bytes, Batch] = field(default_factory=dict)
     orders: Counter[bytes] = field(default_factory=Counter)
     final: HeldFinal | None = None
-    early_wait: WaitKept | None = None
+    early_wait: WaitRecord | None = None
     _subject: Subject | None = None
     _psbt_id: bytes = b""
 
@@ -86,7 +86,7 @@ class Ticket:
         return self._subject
 
     @property
-    def request(self) -> SignedLetter:
+    def request(self) -> SignedMessage:
         """The client's letter, as it was signed."""
         return self.letter.signed
 
@@ -153,7 +153,7 @@ class TicketTrace(Trace):
     judged: tuple[str, ...] = ()
     spend_id: bytes = NO_ID
     policy_digest: bytes = NO_ID
-    signed: dict[bytes, SignedKept] = field(default_factory=dict)
+    signed: dict[bytes, SignedRecord] = field(default_factory=dict)
     final: HeldFinal | None = None
 
 
@@ -178,6 +178,6 @@ def trace_of(ticket: Ticket) -> TicketTrace:
     )
 
 
-def _repeatable(signed: dict[bytes, SignedKept]) -> dict[bytes, SignedKept]:
+def _repeatable(signed: dict[bytes, SignedRecord]) -> dict[bytes, SignedRecord]:
     """Of stored answers, what a repeated order is answered with."""
     return {key: replace(kept, pubnonces=(), outpoints=(), payments=()) for key, kept in signed.items()}

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.judge.judgement import Judge, Judgement, OwnerWord, Words
+from cluster.judge.judgement import Judge, Judgement, OwnerReply, Words
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, header_of, stored_letter
-from cluster.messages.held import HeldParts, HeldRequest, HeldWord
+from cluster.messages.codec import BadMessage, Message, header_of, stored_message
+from cluster.messages.held import HeldParts, HeldReply, HeldRequest
 from cluster.messages.kinds import (
     NO_ID,
     Decision,
@@ -25,28 +25,28 @@ from cluster.messages.kinds import (
     Withdraw,
 )
 from cluster.node.commitments import Commitments
-from cluster.node.people_replies import PeopleWords
+from cluster.node.people_replies import PeopleReplies
 from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.node.waits import Waits
-from cluster.records.held import SessionKept
+from cluster.records.held import SessionRecord
 from cluster.records.journal import (
-    AnswerKept,
-    ClosedKept,
-    FinalKept,
-    JudgedKept,
-    NoticeKept,
-    PersonSaidKept,
-    RequestKept,
-    SignedKept,
-    UnlockedAnswerKept,
-    WaitKept,
+    AnswerRecord,
+    ClosedRecord,
+    FinalRecord,
+    JudgedRecord,
+    NoticeRecord,
+    PersonSaidRecord,
+    RequestRecord,
+    SignedRecord,
+    UnlockedAnswerRecord,
+    WaitRecord,
     read,
 )
 from cluster.records.log import Body
-from cluster.records.past import Chain, coin_mark, spend_mark
-from cluster.records.snapshots import SnapshotKept
+from cluster.records.past import RecordLog, coin_mark, spend_mark
+from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.request_store import FAILED_WINDOW_MS, Shelf
+from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
@@ -67,7 +67,7 @@ class Said:
     lifts for its own PSBT only.
     """
 
-    word: OwnerWord
+    word: OwnerReply
     until_ms: int
     freezes: int
     psbt_id: bytes
@@ -79,15 +79,15 @@ class Said:
         return self.rejection if self.word.yes else self
 
 
-class Tickets(Shelf[Ticket, TicketTrace]):
+class Tickets(RequestStore[Ticket, TicketTrace]):
     """The requests of one node, and the words of its owner."""
 
-    def __init__(self, wallets: Mapping[bytes, Wallet], judge: Judge, chain: Chain) -> None:
+    def __init__(self, wallets: Mapping[bytes, Wallet], judge: Judge, chain: RecordLog) -> None:
         super().__init__(trace_of, chain)
         self._wallets = wallets
         self._judge = judge
         self._read: Subject | None = None
-        self.people = PeopleWords()
+        self.people = PeopleReplies()
         self.commitments = Commitments()
         self._answers: dict[bytes, Said] = {}
         self._spoken_of: dict[bytes, bytes] = {}
@@ -110,24 +110,24 @@ class Tickets(Shelf[Ticket, TicketTrace]):
             for coin in coins
             for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
         )
-        return any(isinstance(one, SignedKept) and one.spend_id in names for one in signed)
+        return any(isinstance(one, SignedRecord) and one.spend_id in names for one in signed)
 
     def _another(self) -> Tickets:
         return Tickets(self._wallets, self._judge, self.chain)
 
-    def of(self, letter: Letter) -> Ticket:
-        """The ticket that a letter is about; BadLetter when there is none."""
-        ticket = self.whole.get(letter.header.request_id)
+    def of(self, message: Message) -> Ticket:
+        """The ticket that a letter is about; BadMessage when there is none."""
+        ticket = self.whole.get(message.header.request_id)
         if ticket is None:
-            raise BadLetter("request-unknown", "no such request was proposed here")
-        if ticket.wallet.wallet_id != letter.header.wallet_id:
-            raise BadLetter("letter-wallet", "the request is about another wallet")
+            raise BadMessage("request-unknown", "no such request was proposed here")
+        if ticket.wallet.wallet_id != message.header.wallet_id:
+            raise BadMessage("letter-wallet", "the request is about another wallet")
         return ticket
 
-    def take(self, subject: Subject, letter: Letter, turn: Turn) -> Ticket:
+    def take(self, subject: Subject, message: Message, turn: Turn) -> Ticket:
         """Remember a request that is new, and was read just now."""
         self._read = subject
-        turn.note(RequestKept(turn.now.wall_ms, letter.signed), subject.wallet.wallet_id)
+        turn.store(RequestRecord(turn.now.wall_ms, message.signed), subject.wallet.wallet_id)
         return self.whole[subject.request_id]
 
     # The owner's words.
@@ -201,27 +201,27 @@ class Tickets(Shelf[Ticket, TicketTrace]):
     def needs(self, entry: Body) -> bool:
         """Whether a start must read a record about requests, once those that were chosen are put away."""
         match entry:
-            case RequestKept(request=word) | PersonSaidKept(word=word):
+            case RequestRecord(request=word) | PersonSaidRecord(word=word):
                 request_id = header_of(word.letter).request_id
-            case WaitKept(spend_id=spend_id):
+            case WaitRecord(spend_id=spend_id):
                 return spend_id in self._waits.spend_ids
-            case SessionKept() if self.commitments.needs(entry):
+            case SessionRecord() if self.commitments.needs(entry):
                 return True
             case (
-                JudgedKept()
-                | AnswerKept()
-                | NoticeKept()
-                | SignedKept()
-                | SessionKept()
-                | FinalKept()
-                | ClosedKept()
+                JudgedRecord()
+                | AnswerRecord()
+                | NoticeRecord()
+                | SignedRecord()
+                | SessionRecord()
+                | FinalRecord()
+                | ClosedRecord()
             ):
                 request_id = entry.request_id
             case _:
                 return True
         return self.keeps(request_id)
 
-    def put_away(self, kept: SnapshotKept) -> None:
+    def put_away(self, kept: SnapshotRecord) -> None:
         """What was said of them goes with them."""
         spends = {self._spend_of(self.ended[request_id]) for request_id in self.chosen}
         self._spoken_of = {i: spend_id for i, spend_id in self._spoken_of.items() if i not in self.chosen}
@@ -236,67 +236,67 @@ class Tickets(Shelf[Ticket, TicketTrace]):
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Change the state by one record: as it is noted, and again when a restart reads it."""
         match entry:
-            case RequestKept():
+            case RequestRecord():
                 self._add(entry, wallet_id)
-            case JudgedKept():
+            case JudgedRecord():
                 self._judged(self.whole[entry.request_id], entry)
-            case AnswerKept():
+            case AnswerRecord():
                 self._answered(self.whole[entry.request_id], entry)
-            case PersonSaidKept(word=word):
-                letter = stored_letter(word)
-                assert isinstance(letter.body, PersonSays)
-                freezes = self._judge.holds.count_at(wallet_id, letter.body.said_at_ms)
-                ticket = self.whole[letter.header.request_id]
-                self._spoken_of[ticket.request_id] = letter.body.spend_id
-                self.people.keep(letter, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.psbt_id)
-            case WaitKept():
+            case PersonSaidRecord(word=word):
+                message = stored_message(word)
+                assert isinstance(message.body, PersonSays)
+                freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
+                ticket = self.whole[message.header.request_id]
+                self._spoken_of[ticket.request_id] = message.body.spend_id
+                self.people.keep(message, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.psbt_id)
+            case WaitRecord():
                 self._waits.start(entry, self.live())
-            case NoticeKept(request_id=request_id, text=text):
+            case NoticeRecord(request_id=request_id, text=text):
                 self._told[request_id, text] = None
-            case SignedKept():
+            case SignedRecord():
                 if (
                     entry.request_id in self.whole
                 ):  # else it was put away, and stands for the addresses it used
                     ticket = self.whole[entry.request_id]
                     ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
-            case SessionKept():
+            case SessionRecord():
                 self._signed_with(entry, wallet_id)
-            case FinalKept():
+            case FinalRecord():
                 if entry.request_id in self.whole:
                     ticket = self.whole[entry.request_id]
                     ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
                     self.forgive(ticket.letter.header.sender, ticket.request_id)
                     self.end(ticket)
-            case ClosedKept():
+            case ClosedRecord():
                 ticket = self.whole[entry.request_id]
                 ticket.state = State.CLOSED
                 self._failed(ticket, entry.at_ms + FAILED_WINDOW_MS)
-            case SnapshotKept():
+            case SnapshotRecord():
                 self.put_away(entry)
             case _:
                 pass
 
-    def _add(self, entry: RequestKept, wallet_id: bytes) -> None:
+    def _add(self, entry: RequestRecord, wallet_id: bytes) -> None:
         """A new request; what its PSBT says was read just now, or is read when it is needed."""
         self.sweep(entry.at_ms)
-        letter, subject = stored_letter(entry.request), self._read
+        message, subject = stored_message(entry.request), self._read
         self._read = None
-        if subject is not None and subject.request_id != letter.header.request_id:
+        if subject is not None and subject.request_id != message.header.request_id:
             subject = None
         if wallet_id not in self._wallets:
             raise LookupError("no such wallet exists")
         wallet = self._wallets[wallet_id] if subject is None else subject.wallet
-        until_ms = min(letter.header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS)
-        ticket = Ticket(letter, wallet, until_ms, entry.at_ms, _subject=subject)
+        until_ms = min(message.header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS)
+        ticket = Ticket(message, wallet, until_ms, entry.at_ms, _subject=subject)
         self.whole[ticket.request_id] = ticket
 
-    def _signed_with(self, entry: SessionKept, wallet_id: bytes) -> None:
+    def _signed_with(self, entry: SessionRecord, wallet_id: bytes) -> None:
         """A session of a wallet of outsiders: their nonces serve its request alone, also when that is put away."""
         self.commitments.add(entry, self._wallets[wallet_id].charter.n)
         if entry.request_id in self.whole:
             self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
 
-    def _judged(self, ticket: Ticket, entry: JudgedKept) -> None:
+    def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
         """A refusal stands, but for the owner's own no, which they may take back; anything milder is judged again."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
@@ -308,10 +308,10 @@ class Tickets(Shelf[Ticket, TicketTrace]):
         until_ms = entry.at_ms + FAILED_WINDOW_MS
         self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
 
-    def _answered(self, ticket: Ticket, entry: AnswerKept) -> None:
+    def _answered(self, ticket: Ticket, entry: AnswerRecord) -> None:
         """Keep the answer; a yes opens again what only the owner's own no had refused."""
-        word = OwnerWord(
-            entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerKept)
+        word = OwnerReply(
+            entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerRecord)
         )
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
         before = self._answers.get(entry.spend_id)
@@ -362,16 +362,16 @@ class Tickets(Shelf[Ticket, TicketTrace]):
                     self.end(ticket)
 
 
-def gone(letter: Letter, code: str, turn: Turn, about: bytes = NO_ID) -> None:
+def gone(message: Message, code: str, turn: Turn, about: bytes = NO_ID) -> None:
     """Say that what a letter asks for no longer exists, or is not done with the node that it is `about`."""
-    header = letter.header
+    header = message.header
     body = Gone(code, about)
-    turn.tell_of(header, Kind.GONE, header.sender, body)
+    turn.send_about(header, Kind.GONE, header.sender, body)
 
 
 def tell(
     kind: Kind,
-    body: Verdict | Nonces | PartialSignatures | Gone | Withdraw | HeldRequest | HeldWord | HeldParts,
+    body: Verdict | Nonces | PartialSignatures | Gone | Withdraw | HeldRequest | HeldReply | HeldParts,
     ticket: Ticket,
     coordinator: bytes,
     turn: Turn,
@@ -379,4 +379,4 @@ def tell(
     session_id: bytes = NO_ID,
 ) -> None:
     """Say something about a ticket."""
-    turn.tell_of(ticket, kind, coordinator, body, session_id=session_id)
+    turn.send_about(ticket, kind, coordinator, body, session_id=session_id)

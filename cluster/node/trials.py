@@ -9,10 +9,10 @@ from collections.abc import Mapping
 
 from cluster.judge.judgement import NOTHING_SAID, Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
 from cluster.node.tickets import Tickets
-from cluster.peers.heads import HeadDesk
+from cluster.peers.heads import HeadHandler
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, describe
 from cluster.requests.tries import Tries
@@ -23,7 +23,7 @@ TRIAL_BUSY = "trial-busy"
 """This client has tried, or asked for, as much as a client may within the hour."""
 
 
-class TrialDesk:
+class TrialHandler:
     """Answers trials."""
 
     def __init__(
@@ -33,28 +33,28 @@ class TrialDesk:
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
         tickets: Tickets,
-        heads: HeadDesk,
+        heads: HeadHandler,
     ) -> None:
         self._roster, self._me, self._judge = roster, me, judge
         self._wallets, self._tickets, self._heads = wallets, tickets, heads
         self._tries = Tries(tickets)
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """A coordinator brings a client's trial."""
-        assert isinstance(letter.body, TrialRelay)
-        inner = open_inner(letter.body.letter, Kind.TRIAL)
+        assert isinstance(message.body, TrialRelay)
+        inner = open_inner(message.body.letter, Kind.TRIAL)
         header = inner.header
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadLetter("request-stranger", "the trial is not from an enrolled client")
+            raise BadMessage("request-stranger", "the trial is not from an enrolled client")
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign or header.expires_at_ms < turn.now.wall_ms:
             return
         profile = self._judge.profiles.profile_for(wallet.wallet_id)
         if profile is not None and profile.has_tripwires:
             return
-        turn.tell_of(header, Kind.TRIAL_SAID, letter.header.sender, self._say(wallet, inner, turn))
+        turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._send(wallet, inner, turn))
 
-    def _say(self, wallet: Wallet, inner: Letter, turn: Turn) -> TrialSaid:
+    def _send(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialSaid:
         client = inner.header.sender
         now_ms = turn.now.wall_ms  # a client that may ask for nothing now may try nothing
         if not self._tries.one_more(client, now_ms) or self._tickets.crowded(client, now_ms):

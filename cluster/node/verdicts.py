@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from cluster.judge.judgement import Judge, Judgement
 from cluster.machine.step import Notice, Question
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter, open_inner
+from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import (
     MAX_CODES,
     NO_ID,
@@ -19,7 +19,7 @@ from cluster.messages.kinds import (
     Decision,
     Kind,
     Nonces,
-    SignedLetter,
+    SignedMessage,
     Verdict,
     Withdraw,
 )
@@ -30,15 +30,15 @@ from cluster.node.swaps import keep_swaps
 from cluster.node.ticket import State, Ticket
 from cluster.node.tickets import Tickets, gone, tell
 from cluster.node.vault import Batch, Vault, nonces_of
-from cluster.peers.heads import HeadDesk
+from cluster.peers.heads import HeadHandler
 from cluster.records.journal import (
-    AnswerKept,
-    ClosedKept,
-    FrozenKept,
-    JudgedKept,
-    NoticeKept,
-    UnlockedAnswerKept,
-    WaitKept,
+    AnswerRecord,
+    ClosedRecord,
+    FrozenRecord,
+    JudgedRecord,
+    NoticeRecord,
+    UnlockedAnswerRecord,
+    WaitRecord,
 )
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
 from cluster.requests.bad_request import BadRequest
@@ -62,7 +62,7 @@ class Verdicts:
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
         tickets: Tickets,
-        heads: HeadDesk,
+        heads: HeadHandler,
     ) -> None:
         self._roster = roster
         self._me = me
@@ -74,14 +74,16 @@ class Verdicts:
 
     # What the coordinator brings.
 
-    def propose(self, letter: Letter, request: SignedLetter, turn: Turn, *, silently: bool = False) -> None:
+    def propose(
+        self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
+    ) -> None:
         """Read and judge a request that is new, and say so; say again what was said of a known one."""
         inner = open_inner(request, Kind.REQUEST)
-        coordinator = letter.header.sender
+        coordinator = message.header.sender
         check_asker(self._roster, inner)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None:
-            self._say_refusal(inner, coordinator, ("request-wallet",), turn)
+            self._send_refusal(inner, coordinator, ("request-wallet",), turn)
             return
         if not wallet.may_sign:
             self._busy(inner, coordinator, 2_000, turn)  # the others may know before this node that it is
@@ -92,10 +94,10 @@ class Verdicts:
             return
         ended = self._tickets.trace(inner.header.request_id)
         if ended is not None:
-            self._say_refusal(inner, coordinator, ended.codes, turn, ended.spend_id, ended.policy_digest)
+            self._send_refusal(inner, coordinator, ended.codes, turn, ended.spend_id, ended.policy_digest)
             return
         if inner.header.expires_at_ms < turn.now.wall_ms:
-            self._say_refusal(inner, coordinator, ("request-expired",), turn)
+            self._send_refusal(inner, coordinator, ("request-expired",), turn)
             return
         if self._tickets.crowded(inner.header.sender, turn.now.wall_ms):
             self._busy(inner, coordinator, 60_000, turn)
@@ -103,13 +105,13 @@ class Verdicts:
         try:
             subject = understand(wallet, inner)
         except BadRequest as bad:
-            self._say_refusal(inner, coordinator, (bad.code,), turn)
+            self._send_refusal(inner, coordinator, (bad.code,), turn)
             return
         if wallet.charter.participant(self._me) not in subject.route.nodes:
-            self._say_refusal(inner, coordinator, ("request-leaf",), turn)
+            self._send_refusal(inner, coordinator, ("request-leaf",), turn)
             return
         if not may_ask(self._roster, self._judge, subject):
-            self._say_refusal(inner, coordinator, ("request-stranger",), turn)
+            self._send_refusal(inner, coordinator, ("request-stranger",), turn)
             return
         ticket = self._tickets.take(subject, inner, turn)
         self.judge_again(ticket, turn)
@@ -118,13 +120,13 @@ class Verdicts:
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Say the first verdict on a request, and ask the owner what is theirs to decide."""
-        self.say_verdict(ticket, coordinator, turn)
+        self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
 
-    def _say_refusal(
+    def _send_refusal(
         self,
-        inner: Letter,
+        inner: Message,
         coordinator: bytes,
         codes: tuple[str, ...],
         turn: Turn,
@@ -146,14 +148,14 @@ class Verdicts:
             policies=(),
             expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
         )
-        turn.tell_of(inner.header, Kind.VERDICT, coordinator, verdict)
+        turn.send_about(inner.header, Kind.VERDICT, coordinator, verdict)
 
-    def _busy(self, inner: Letter, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
-        turn.tell_of(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))
+    def _busy(self, inner: Message, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
+        turn.send_about(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))
 
     def _repeat(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         self.judge_again(ticket, turn)
-        self.say_verdict(ticket, coordinator, turn)
+        self.send_verdict(ticket, coordinator, turn)
 
     def judge_again(self, ticket: Ticket, turn: Turn) -> None:
         """Judge with the budget, clock and answers of this moment; a changed judgement is remembered."""
@@ -178,8 +180,8 @@ class Verdicts:
         if ticket.judged is not None and ticket.judgement.same_as(before):
             return
         keep_facts(ticket, turn)
-        turn.note(
-            JudgedKept(
+        turn.store(
+            JudgedRecord(
                 turn.now.wall_ms,
                 subject.request_id,
                 subject.spend_id,
@@ -196,25 +198,25 @@ class Verdicts:
         wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
         # In doubt the policy's time may lie days behind, and those would count once it is confirmed.
         if self._tickets.starts_waiting(ticket) and not self._judge.clock_in_doubt:
-            turn.note(WaitKept(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
+            turn.store(WaitRecord(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
         for notice in self._tickets.untold(ticket):
-            turn.note(NoticeKept(now_ms, subject.request_id, notice), wallet_id)
+            turn.store(NoticeRecord(now_ms, subject.request_id, notice), wallet_id)
             turn.notify(Notice(subject.request_id, subject.wallet.charter.name, notice))
         if judgement.approves:
             keep_swaps(self._judge, subject, turn, is_signed=False)
         if judgement.shadow is not None:
-            turn.note(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
+            turn.store(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
         if judgement.freezes and not self._judge.holds.own(wallet_id):
-            turn.note(FrozenKept(now_ms, "a rule of the policy froze it"), wallet_id)
+            turn.store(FrozenRecord(now_ms, "a rule of the policy froze it"), wallet_id)
 
-    def say_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+    def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Say the verdict of this moment and, with an approval, the nonces that go with it."""
         tell(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves:
-            self._say_nonces(ticket, coordinator, turn)
+            self._send_nonces(ticket, coordinator, turn)
 
-    def _say_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+    def _send_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         nonces = self.batch(ticket, coordinator, turn.now.wall_ms + NONCE_LIFE_MS, turn)
         tell(Kind.NONCES, nonces, ticket, coordinator, turn)
 
@@ -234,20 +236,20 @@ class Verdicts:
             batch = ticket.batches[holder] = Batch(pubnonces, until_ms)
         return Nonces(batch.pubnonces, batch.expires_at_ms)
 
-    def nonces(self, letter: Letter, turn: Turn) -> None:
+    def nonces(self, message: Message, turn: Turn) -> None:
         """Fresh nonces under a standing approval, or the same live ones; else a verdict, or that they are gone."""
-        ticket = self._tickets.of(letter)
-        if not ticket.live or ticket.exhausted(letter.header.sender, len(self._roster.coordinators)):
-            gone(letter, "nonces-closed", turn)
+        ticket = self._tickets.of(message)
+        if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
+            gone(message, "nonces-closed", turn)
             return
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:
-            self.say_verdict(ticket, letter.header.sender, turn)
+            self.send_verdict(ticket, message.header.sender, turn)
             return
         if ticket.verdict_until_ms < turn.now.wall_ms + NONCE_LIFE_MS:
-            self.say_verdict(ticket, letter.header.sender, turn)
+            self.send_verdict(ticket, message.header.sender, turn)
             return
-        self._say_nonces(ticket, letter.header.sender, turn)
+        self._send_nonces(ticket, message.header.sender, turn)
 
     # What the owner says, and what time brings.
 
@@ -269,16 +271,16 @@ class Verdicts:
             )
         was_approved = ticket.judgement.approves
         policy_ms = self._judge.budget_time(turn.now)
-        kept = UnlockedAnswerKept if answer.unlocked else AnswerKept
+        kept = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
         word = kept(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
-        turn.note(word, subject.wallet.wallet_id)
+        turn.store(word, subject.wallet.wallet_id)
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:
             self.drop_nonces(ticket)
         for coordinator in turn.coordinators:
             if was_approved and not yes:
                 tell(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
-            self.say_verdict(ticket, coordinator, turn)
+            self.send_verdict(ticket, coordinator, turn)
         for (
             other
         ) in self._tickets.live():  # a no holds for the whole spend, a yes for each request of its PSBT
@@ -331,7 +333,7 @@ class Verdicts:
         for coordinator in turn.coordinators:
             if was_approved and not ticket.judgement.approves:
                 tell(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
-            self.say_verdict(ticket, coordinator, turn)
+            self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner and not asked:
             turn.ask(self.question(ticket))
 
@@ -368,7 +370,7 @@ class Verdicts:
 
     def _close(self, ticket: Ticket, code: str, turn: Turn) -> None:
         self.drop_nonces(ticket)
-        turn.note(ClosedKept(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
+        turn.store(ClosedRecord(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
 
     def drop_nonces(self, ticket: Ticket, *coordinators: bytes) -> None:
         """Destroy the nonces of a request, if there are any: those that these were given, or all."""

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from cluster.node.ticket import Ticket
-from cluster.records.journal import WaitKept
+from cluster.records.journal import WaitRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Waits:
         waits = self._waits.get(spend_id, {}).values()
         return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
 
-    def start(self, record: WaitKept, live: Iterable[Ticket]) -> None:
+    def start(self, record: WaitRecord, live: Iterable[Ticket]) -> None:
         """Start the delay of each open request for the record's spend that has none."""
         for ticket in live:
             if ticket.judged is None:
@@ -56,7 +56,7 @@ class Waits:
         if not waits:
             self._waits.pop(spend_id, None)
 
-    def _join(self, spend_id: bytes, ticket: Ticket, started: WaitKept | None) -> None:
+    def _join(self, spend_id: bytes, ticket: Ticket, started: WaitRecord | None) -> None:
         since_ms = self.since_ms(spend_id, ticket)
         if since_ms is None and started is not None and started.spend_id == spend_id:
             since_ms = started.since_ms

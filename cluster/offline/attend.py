@@ -7,15 +7,15 @@ from functools import partial
 
 from cluster.errors import StateError
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter
-from cluster.messages.kinds import NO_ID, KeygenFault, Kind, SignedLetter
+from cluster.messages.codec import BadMessage
+from cluster.messages.kinds import NO_ID, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import Drilled
 from cluster.messages.states import Stage
 from cluster.node.owner_commands import Answer, CopyShown, PolicyProposed, QuarantineEnded
 from cluster.node.plans import Plan
 from cluster.offline import changes
 from cluster.offline.owner import Owner
-from cluster.offline.round_trip import Visit, refusing
+from cluster.offline.round_trip import OfflineRun, refusing
 from cluster.offline.signing import sign
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.requests.drills import alone, round_id
@@ -35,14 +35,14 @@ class Wishes:
     older: bool = False
 
 
-def attend(visit: Visit, owner: Owner, wishes: Wishes) -> SignedLetter | None:
+def attend(visit: OfflineRun, owner: Owner, wishes: Wishes) -> SignedMessage | None:
     """Do all that the bundle and the owner ask; the answer, if there is anything to carry back."""
     if not wishes.older:
         visit.check_age()
     with refusing():
         if not visit.begin():
             _older_copy(visit, owner)
-        _hear(visit, owner)
+        _receive(visit, owner)
         _wallets(visit, owner)
         if visit.brought.header.request_id == NO_ID:
             _policies(visit, owner)
@@ -59,7 +59,7 @@ def attend(visit: Visit, owner: Owner, wishes: Wishes) -> SignedLetter | None:
         return visit.answer()
 
 
-def _older_copy(visit: Visit, owner: Owner) -> None:
+def _older_copy(visit: OfflineRun, owner: Owner) -> None:
     heads = visit.node.heads
     why = "this device's records are an older copy: its anchor, or another node, knows of later ones"
     if heads.quarantine is None:
@@ -69,22 +69,22 @@ def _older_copy(visit: Visit, owner: Owner) -> None:
     visit.owner_says(QuarantineEnded())
 
 
-def _hear(visit: Visit, owner: Owner) -> None:
-    for letter in visit.brought.letters:
+def _receive(visit: OfflineRun, owner: Owner) -> None:
+    for message in visit.brought.letters:
         try:
-            visit.hear(letter)
-        except BadLetter as bad:
-            if letter.header.kind not in _OF_OTHERS and not bad.code.startswith("keygen-"):
+            visit.receive(message)
+        except BadMessage as bad:
+            if message.header.kind not in _OF_OTHERS and not bad.code.startswith("keygen-"):
                 raise
             owner.tell(f"a letter in the bundle is left out ({bad})")
     for fault in (one.body for one in visit.said if isinstance(one.body, KeygenFault)):
         owner.tell(f"a key could not be made ({fault.code}); the answer tells the others")
 
 
-def _wallets(visit: Visit, owner: Owner) -> None:
+def _wallets(visit: OfflineRun, owner: Owner) -> None:
     """The next step of each wallet that the bundle is about."""
     keygen = visit.node.keygen
-    named = {letter.header.request_id for letter in visit.brought.letters}
+    named = {message.header.request_id for message in visit.brought.letters}
     for plan in [one for one in keygen.plans.values() if one.digest in named]:
         if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= visit.now.wall_ms:
             visit.owner_says(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
@@ -103,7 +103,7 @@ def _tell_stage(plan: Plan, owner: Owner) -> None:
         )
 
 
-def _policies(visit: Visit, owner: Owner) -> None:
+def _policies(visit: OfflineRun, owner: Owner) -> None:
     changes.go_on(visit, owner)
     for question in visit.node.policies.questions(visit.now.wall_ms):
         yes = owner.consents(question)
@@ -111,17 +111,17 @@ def _policies(visit: Visit, owner: Owner) -> None:
             visit.owner_says(Answer(question.subject, yes))
 
 
-def _drill(visit: Visit, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:
+def _drill(visit: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:
     me, at_ms = wallet.charter.participant(visit.node.me), turn.now.wall_ms
     assert me is not None  # it has the wallet
     drill, task, others = alone(wallet, me, nonce)
     pubnonces, psigs = visit.premises.vault.sign_last(wallet, "", me, others, (task,), turn.random())
     session_id = wallet.session_id(round_id(drill, 0), (*others, Signer(me, pubnonces)), (task,))
     policy_ms = visit.premises.judge.budget_time(turn.now)
-    turn.note(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
-    turn.note(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
+    turn.store(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
+    turn.store(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
     return Drilled(wallet.wallet_id, pubnonces[0], psigs[0])
 
 
-def _new_pool(visit: Visit, wallet: Wallet, size: int, turn: Turn) -> None:
-    turn.tell(Kind.POOL, visit.maker, visit.pools.make(wallet, size, turn), wallet_id=wallet.wallet_id)
+def _new_pool(visit: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
+    turn.send(Kind.POOL, visit.maker, visit.pools.make(wallet, size, turn), wallet_id=wallet.wallet_id)

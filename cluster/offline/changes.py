@@ -7,16 +7,16 @@ from functools import partial
 
 from cluster.errors import ConfigError
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, open_inner
+from cluster.messages.codec import BadMessage, open_inner
 from cluster.messages.kinds import Kind
 from cluster.node.own_changes import Pending
 from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.offline.owner import Owner
-from cluster.offline.round_trip import Visit
+from cluster.offline.round_trip import OfflineRun
 from policy.profile.wording import remaining
 
 
-def go_on(visit: Visit, owner: Owner) -> None:
+def go_on(visit: OfflineRun, owner: Owner) -> None:
     """Take what the others say of each change that waits, and tell the owner how it stands."""
     changes = visit.node.policies.own
     for pending in list(changes.pending.values()):
@@ -34,7 +34,7 @@ def go_on(visit: Visit, owner: Owner) -> None:
         owner.tell(f"{name} waits for {' and '.join(lacks)}")
 
 
-def propose(visit: Visit, word: PolicyProposed, owner: Owner) -> None:
+def propose(visit: OfflineRun, word: PolicyProposed, owner: Owner) -> None:
     """The owner's new profile; ConfigError when it cannot be."""
     changes = visit.node.policies.own
     before = changes.pending.get(word.wallet_id)
@@ -52,15 +52,15 @@ def propose(visit: Visit, word: PolicyProposed, owner: Owner) -> None:
     owner.tell(f"the policy is looser: import the answer, and bring a new bundle {cooldown} after that")
 
 
-def _witnessed(visit: Visit, pending: Pending, turn: Turn) -> int | None:
+def _witnessed(visit: OfflineRun, pending: Pending, turn: Turn) -> int | None:
     """For how long min(t, n-1) other nodes of every wallet have known of it: as many as vouch for a clock."""
     changes, known = visit.node.policies.own, {}
     for peer, said in visit.brought.reserved.items():
         for seen in (one for one in said.changes if one.change_id == pending.terms.id):
             known[peer] = seen.known_ms
             if seen.consent is not None:
-                with suppress(BadLetter):  # one node's nonsense must not spoil the visit
-                    changes.hear(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
+                with suppress(BadMessage):  # one node's nonsense must not spoil the visit
+                    changes.receive(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
     least = []
     for charter in (wallet.charter for wallet in visit.node.keygen.wallets.values()):
         times = sorted(known[one.identity] for one in charter.members if one.identity in known)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadLetter, encode, open_inner
+from cluster.messages.codec import BadMessage, encode, open_inner
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.offline import Bundle, Pool, Quorum, Reserved
 from cluster.requests.approvals import Approval, check_cluster, read_approval
@@ -51,22 +51,22 @@ class Company:
 def read_companies(
     bundle: Bundle, reserved: Mapping[bytes, Reserved], subject: Subject, roster: Roster, me: int
 ) -> list[Company]:
-    """All quorums of a bundle; BadLetter when one of them is not proven."""
+    """All quorums of a bundle; BadMessage when one of them is not proven."""
     if not 0 < len(bundle.quorums) <= most_quorums(subject.count):
-        raise BadLetter("bundle-quorum", "it names no quorum, or too many")
+        raise BadMessage("bundle-quorum", "it names no quorum, or too many")
     approvals, pools = _approvals(reserved, subject, bundle.made_at_ms), _pools(bundle, subject, roster)
     members, found = subject.wallet.charter.members, []
     for quorum in bundle.quorums:
         signers, drawn = _signers(quorum, subject, me), dict(quorum.drawn)
         first = drawn.pop(me, None)
         if not approvals.keys() >= set(quorum.online) or not pools.keys() >= drawn.keys():
-            raise BadLetter("approval-missing", "a signer's approval or nonces are missing")
+            raise BadMessage("approval-missing", "a signer's approval or nonces are missing")
         online = tuple(approvals[one] for one in quorum.online)
         others = [Signer(one.participant, one.pubnonces) for one in online]
         others += [Signer(one, pools[one][at : at + subject.count]) for one, at in drawn.items()]
         for nonces in (other.pubnonces for other in others):
             if len(nonces) != subject.nonce_count or not subject.route.group.takes_nonces(nonces):
-                raise BadLetter("order-nonces", "a signer's nonces are not valid")
+                raise BadMessage("order-nonces", "a signer's nonces are not valid")
         seats = [seat_of(roster, one.identity, one.verdict.policy_digest) for one in online]
         seats += [seat_of(roster, members[one].identity, NO_ID) for one in drawn]
         digest = tagged_hash("assent/company", bundle.pool or NO_ID, bound_to(others, ()), encode(quorum))
@@ -82,9 +82,9 @@ def _signers(quorum: Quorum, subject: Subject, me: int) -> frozenset[int]:
         or len(set(named)) != len(named)
         or not subject.admits(frozenset(named), frozenset())
     ):
-        raise BadLetter("order-signers", "its signers make no quorum with this device")
+        raise BadMessage("order-signers", "its signers make no quorum with this device")
     if quorum.drawn and (len(offline) == 1 or subject.route.name):
-        raise BadLetter(
+        raise BadMessage(
             "bundle-pool", "a pool serves only with a second offline device, and no recovery leaf"
         )
     return frozenset(named)
@@ -100,18 +100,18 @@ def _approvals(reserved: Mapping[bytes, Reserved], about: Subject, at_ms: int) -
             )
             # Under another node's signature it would come without what its own maker knows of this disk.
             if approval.identity != node or approval.signed != NO_ID:
-                raise BadLetter("bundle-mixed", "a node passes on nonces that it has not reserved")
+                raise BadMessage("bundle-mixed", "a node passes on nonces that it has not reserved")
             found[approval.participant] = approval
     return found
 
 
 def _pools(bundle: Bundle, subject: Subject, roster: Roster) -> dict[int, tuple[bytes, ...]]:
     found = {}
-    for letter in (open_inner(one, Kind.POOL) for one in bundle.pools):
-        assert isinstance(letter.body, Pool)
-        check_cluster(letter, roster)
-        participant = subject.wallet.charter.participant(letter.header.sender)
-        if participant is None or letter.header.wallet_id != subject.wallet.wallet_id:
-            raise BadLetter("bundle-mixed", "a pool in it is of another wallet")
-        found[participant] = letter.body.pubnonces
+    for message in (open_inner(one, Kind.POOL) for one in bundle.pools):
+        assert isinstance(message.body, Pool)
+        check_cluster(message, roster)
+        participant = subject.wallet.charter.participant(message.header.sender)
+        if participant is None or message.header.wallet_id != subject.wallet.wallet_id:
+            raise BadMessage("bundle-mixed", "a pool in it is of another wallet")
+        found[participant] = message.body.pubnonces
     return found

@@ -12,7 +12,7 @@ from msgspec import Struct
 from cluster.airgap.limits import MAGIC
 from cluster.errors import UsageError
 from cluster.messages.codec import decode, encode
-from cluster.messages.types import Bytes32, SignedLetter
+from cluster.messages.types import Bytes32, SignedMessage
 
 BUNDLE_VERSION = 1
 _CHECK_BYTES = 4
@@ -21,30 +21,30 @@ _CHECK_BYTES = 4
 class There(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A Bundle, on its way to an offline node."""
 
-    bundle: SignedLetter
+    bundle: SignedMessage
 
 
 class Back(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Its BundleAnswer."""
 
-    answer: SignedLetter
+    answer: SignedMessage
 
 
-class TableSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ServerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What the table of a meeting answers to a device that joins (`cluster.joining.messages.Heard`)."""
 
     meeting: Bytes32
     heard: bytes
 
 
-class SeatSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ParticipantEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What that device says to the table."""
 
     said: bytes
 
 
-Content = There | Back | TableSays | SeatSays
-_KINDS: tuple[type[Content], ...] = (There, Back, TableSays, SeatSays)
+Content = There | Back | ServerEnvelope | ParticipantEnvelope
+_KINDS: tuple[type[Content], ...] = (There, Back, ServerEnvelope, ParticipantEnvelope)
 
 
 def wrap(content: Content) -> bytes:

@@ -17,7 +17,7 @@ from cluster.messages.offline import Pool
 from cluster.messages.types import Bytes32, Count
 from cluster.node.vault import Vault
 from cluster.records.offline import PoolMoved
-from cluster.records.past import Chain
+from cluster.records.past import RecordLog
 from cluster.requests.bundles import pool_digest
 from cluster.requests.confirmation_code import request_words
 from cluster.wallets.wallet import Wallet
@@ -62,7 +62,7 @@ class Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 class Pools:
     """The pools of one node, held against where its records say that each stands."""
 
-    def __init__(self, vault: Vault, drawer: Drawer, chain: Chain) -> None:
+    def __init__(self, vault: Vault, drawer: Drawer, chain: RecordLog) -> None:
         self._vault = vault
         self._drawer = drawer
         moves = (record for record, _ in chain.standing() if record.kind == "pool-moved")
@@ -107,5 +107,5 @@ class Pools:
 
     def _keep(self, wallet: Wallet, kept: Kept, turn: Turn) -> None:
         self._drawer.write(wallet.wallet_id, encode(kept))
-        turn.note(PoolMoved(turn.now.wall_ms, kept.mark), wallet.wallet_id)
+        turn.store(PoolMoved(turn.now.wall_ms, kept.mark), wallet.wallet_id)
         self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = kept.mark, kept

@@ -15,16 +15,16 @@ from cluster.errors import UsageError
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice, Now, Step
 from cluster.machine.turn import Topic, Turn
-from cluster.messages.codec import BadLetter, Letter, decode, header_of, stored_letter
-from cluster.messages.kinds import NO_ID, Header, Kind, Propose, SignedLetter
+from cluster.messages.codec import BadMessage, Message, decode, header_of, stored_message
+from cluster.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
 from cluster.messages.offline import Bundle, BundleAnswer, Drilled, Reserved, SignedOffline
 from cluster.node.node import Node
 from cluster.node.owner_commands import OwnerSays
 from cluster.node.vault import Vault
 from cluster.offline.pool import Drawer, Pools
 from cluster.records.log import Record
-from cluster.records.offline import VisitKept
-from cluster.records.past import Chain
+from cluster.records.offline import OfflineRunRecord
+from cluster.records.past import RecordLog
 from cluster.requests.bundles import BACK, read_bundle, read_reserved
 from cluster.roster.roster import Roster
 
@@ -36,7 +36,7 @@ def refusing(what: str = "bundle") -> Iterator[None]:
     """What is wrong with a letter becomes one sentence for the person who carried it."""
     try:
         yield
-    except BadLetter as bad:
+    except BadMessage as bad:
         raise UsageError(f"this {what} is refused: {str(bad).partition(': ')[2]}; export it again") from None
 
 
@@ -46,23 +46,23 @@ class Brought:
 
     header: Header
     bundle: Bundle
-    letters: Sequence[Letter]
+    letters: Sequence[Message]
     reserved: dict[bytes, Reserved]
 
     @classmethod
-    def read(cls, signed: SignedLetter, roster: Roster, me: bytes) -> Brought:
+    def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> Brought:
         """UsageError unless it is for this node; no secret is needed for that."""
         with refusing():
-            header, bundle, letters = read_bundle(signed, roster, me)
+            header, bundle, messages = read_bundle(signed, roster, me)
             reserved = dict(read_reserved(one, roster, me, header.request_id) for one in bundle.reserved)
-            asked = (header_of(one.body.request.letter) for one in letters if isinstance(one.body, Propose))
+            asked = (header_of(one.body.request.letter) for one in messages if isinstance(one.body, Propose))
             proposed = [(one.wallet_id, one.request_id) for one in asked]
             wanted = [] if header.request_id == NO_ID else [(header.wallet_id, header.request_id)]
             if proposed != wanted or len(reserved) != len(bundle.reserved):
-                raise BadLetter("bundle-mixed", "its parts are of several bundles")
+                raise BadMessage("bundle-mixed", "its parts are of several bundles")
             if not wanted and roster.coordinator(header.sender) is None:
-                raise BadLetter("rescue-only", "its maker may gather a rescue, and nothing else")
-        return cls(header, bundle, letters, reserved)
+                raise BadMessage("rescue-only", "its maker may gather a rescue, and nothing else")
+        return cls(header, bundle, messages, reserved)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,26 +72,26 @@ class Premises:
     node: Node
     vault: Vault
     judge: Judge
-    chain: Chain
+    chain: RecordLog
     drawer: Drawer
     commit: Callable[[Sequence[Record]], object]
     entropy: Callable[[], bytes]
 
 
-class Visit:
+class OfflineRun:
     """Drives a node through one bundle, and collects what it says."""
 
     def __init__(self, premises: Premises, brought: Brought) -> None:
         self.premises, self.node, self.brought = premises, premises.node, brought
         self.now = Now(brought.bundle.made_at_ms, 0)
         self.maker = brought.header.sender
-        self.said: list[Letter] = []
+        self.said: list[Message] = []
         self.notices: list[Notice] = []
-        self.verdict: SignedLetter | None = None
+        self.verdict: SignedMessage | None = None
         self.signed: list[SignedOffline] = []
         self.drilled: list[Drilled] = []
         self._visits = [
-            decode(one.body, VisitKept) for one, _ in premises.chain.standing() if one.kind == "visit"
+            decode(one.body, OfflineRunRecord) for one, _ in premises.chain.standing() if one.kind == "visit"
         ]
         self.pools = Pools(premises.vault, premises.drawer, premises.chain)
 
@@ -123,34 +123,36 @@ class Visit:
             self.pools.burn(wallet_id)
         return node.heads.settled
 
-    def hear(self, letter: Letter) -> None:
-        """Give the node one letter of the bundle; BadLetter says what is wrong with it."""
-        self.do(lambda turn: self.node.hear(self.maker, letter.signed.letter, letter.signed.signature, turn))
+    def receive(self, message: Message) -> None:
+        """Give the node one letter of the bundle; BadMessage says what is wrong with it."""
+        self.do(
+            lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
+        )
 
     def owner_says(self, word: OwnerSays) -> None:
         """Raises NothingToAnswer."""
         self._carry_out(self.node.answer(word, self.now, self.premises.entropy()))
 
     def do(self, act: Callable[[Turn], T]) -> T:
-        """One step; what it noted is committed before its result, or its BadLetter, comes out."""
-        came: list[T | BadLetter] = []
+        """One step; what it noted is committed before its result, or its BadMessage, comes out."""
+        came: list[T | BadMessage] = []
 
         def caught(turn: Turn) -> None:
             try:
                 came.append(act(turn))
-            except BadLetter as bad:
+            except BadMessage as bad:
                 came.append(bad)
 
         self._carry_out(self.node.visited(caught, self.now, self.premises.entropy()))
-        if isinstance(came[0], BadLetter):
+        if isinstance(came[0], BadMessage):
             raise came[0]
         return came[0]
 
-    def answer(self) -> SignedLetter | None:
+    def answer(self) -> SignedMessage | None:
         """All that the node has to say, with how far its records have come; None when there is nothing to carry."""
         header = self.brought.header
-        self.do(lambda turn: turn.note(VisitKept(turn.now.wall_ms, header.request_id)))
-        self.do(lambda turn: self.node.beats.say(self.node.heads.deeds, turn))
+        self.do(lambda turn: turn.store(OfflineRunRecord(turn.now.wall_ms, header.request_id)))
+        self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))
         *_, beat = (one for one in self.said if one.header.kind is Kind.HEARTBEAT)
         news = [one for one in self.said if one.header.kind in BACK and one.header.kind is not Kind.HEARTBEAT]
         if not (news or self.verdict or self.drilled):
@@ -161,8 +163,8 @@ class Visit:
         return self.do(lambda turn: turn.write(topic, Kind.BUNDLE_ANSWER, self.maker, body, life_ms=life_ms))
 
     def _carry_out(self, step: Step) -> None:
-        if step.remember:
-            self.premises.commit(step.remember)
-        ours = (one for one in step.say if one.addressee == self.maker)
-        self.said += [stored_letter(SignedLetter(one.letter, one.signature)) for one in ours]
+        if step.store:
+            self.premises.commit(step.store)
+        ours = (one for one in step.send if one.addressee == self.maker)
+        self.said += [stored_message(SignedMessage(one.letter, one.signature)) for one in ours]
         self.notices += step.notify

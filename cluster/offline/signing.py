@@ -7,7 +7,7 @@ from functools import partial
 
 from cluster.errors import NonceError, Refused, one_line
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter
+from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
 from cluster.messages.offline import SignedOffline
 from cluster.messages.statements import statement_of
@@ -15,15 +15,15 @@ from cluster.node.owner_commands import NothingToAnswer
 from cluster.node.ticket import State, Ticket
 from cluster.offline.company import Company, read_companies
 from cluster.offline.owner import Owner
-from cluster.offline.round_trip import Visit
-from cluster.records.journal import SignedKept
+from cluster.offline.round_trip import OfflineRun
+from cluster.records.journal import SignedRecord
 from cluster.requests.bundles import seat_of
 from cluster.wallets.scheme import Signer
 
 _NEW_POOL = "make a new one (`assent offline export`, then `assent offline sign --pool 256`)"
 
 
-def sign(visit: Visit, owner: Owner) -> None:
+def sign(visit: OfflineRun, owner: Owner) -> None:
     """Answer the bundle's request, which the node has heard; a refusal is an answer too."""
     ticket, roster = _ticket(visit), visit.node.roster
     brought = visit.brought
@@ -44,7 +44,7 @@ def sign(visit: Visit, owner: Owner) -> None:
     visit.verdict = visit.do(lambda turn: turn.write(ticket, Kind.VERDICT, visit.maker, ticket.verdict(turn)))
 
 
-def _ticket(visit: Visit) -> Ticket:
+def _ticket(visit: OfflineRun) -> Ticket:
     header = visit.brought.header
     ticket = visit.node.ticket(header.request_id)
     if (
@@ -59,13 +59,13 @@ def _ticket(visit: Visit) -> Ticket:
     raise Refused(f"this device does not take the request ({why}): see `assent pages the-safe`")
 
 
-def _me(visit: Visit, ticket: Ticket) -> int:
+def _me(visit: OfflineRun, ticket: Ticket) -> int:
     me = ticket.wallet.charter.participant(visit.node.me)
     assert me is not None  # it has the wallet
     return me
 
 
-def _ask(visit: Visit, ticket: Ticket, owner: Owner) -> None:
+def _ask(visit: OfflineRun, ticket: Ticket, owner: Owner) -> None:
     """Nothing is signed here without the owner, whatever the policy would let pass."""
     answer = owner.confirms(ticket)
     if ticket.state is State.MAY_BE_SIGNED:
@@ -78,7 +78,7 @@ def _ask(visit: Visit, ticket: Ticket, owner: Owner) -> None:
         raise Refused(f"nothing was signed: {why}") from None
 
 
-def _chosen(visit: Visit, ticket: Ticket, companies: Sequence[Company], turn: Turn) -> list[Company]:
+def _chosen(visit: OfflineRun, ticket: Ticket, companies: Sequence[Company], turn: Turn) -> list[Company]:
     """Those that this node's policy accepts, and none that holds a smaller one of them."""
     node, judgement = visit.node, ticket.judgement
     mine = seat_of(node.roster, node.me, judgement.policy_digest)
@@ -92,11 +92,11 @@ def _chosen(visit: Visit, ticket: Ticket, companies: Sequence[Company], turn: Tu
         if not lacks and not any(smaller.signers <= company.signers for smaller in chosen):
             chosen.append(company)
     if not chosen:
-        raise BadLetter("bundle-quorum", f"this device signs with none of its quorums ({faults[0]})")
+        raise BadMessage("bundle-quorum", f"this device signs with none of its quorums ({faults[0]})")
     return chosen
 
 
-def _within_pool(visit: Visit, ticket: Ticket, chosen: list[Company], owner: Owner) -> list[Company]:
+def _within_pool(visit: OfflineRun, ticket: Ticket, chosen: list[Company], owner: Owner) -> list[Company]:
     """Those for which the pool still has its nonces, once the owner's paper says that it is not an older copy."""
     kept = visit.pools.find(ticket.wallet_id, visit.node.heads.lineage)
     if kept is None or kept.digest != visit.brought.bundle.pool:
@@ -116,24 +116,24 @@ def _within_pool(visit: Visit, ticket: Ticket, chosen: list[Company], owner: Own
     return left
 
 
-def _stored(ticket: Ticket, company: Company) -> SignedKept | None:
+def _stored(ticket: Ticket, company: Company) -> SignedRecord | None:
     return next((kept for kept in ticket.signed.values() if kept.order_digest == company.digest), None)
 
 
-def _parts(visit: Visit, ticket: Ticket, chosen: Sequence[Company]) -> list[SignedOffline]:
+def _parts(visit: OfflineRun, ticket: Ticket, chosen: Sequence[Company]) -> list[SignedOffline]:
     """A signer whose nonces cancel another's spoils only the quorums that it stands in."""
     parts, faults = [], []
     for company in chosen:
         try:
             parts.append(visit.do(partial(_part, visit, ticket, company)))
-        except BadLetter as bad:
+        except BadMessage as bad:
             faults.append(bad)
     if not parts:
         raise faults[0]
     return parts
 
 
-def _part(visit: Visit, ticket: Ticket, company: Company, turn: Turn) -> SignedOffline:
+def _part(visit: OfflineRun, ticket: Ticket, company: Company, turn: Turn) -> SignedOffline:
     kept = _stored(ticket, company) or _signed(visit, ticket, company, turn)
     write = partial(turn.write, ticket, addressee=visit.maker, session_id=kept.session_id)
     return SignedOffline(
@@ -143,11 +143,11 @@ def _part(visit: Visit, ticket: Ticket, company: Company, turn: Turn) -> SignedO
     )
 
 
-def _signed(visit: Visit, ticket: Ticket, company: Company, turn: Turn) -> SignedKept:
+def _signed(visit: OfflineRun, ticket: Ticket, company: Company, turn: Turn) -> SignedRecord:
     node, vault, subject, me = visit.node, visit.premises.vault, ticket.subject, _me(visit, ticket)
     node.signing.verdicts.judge_again(ticket, turn)
     if not ticket.judgement.approves:
-        raise BadLetter("policy-changed", "this device's policy no longer approves it")
+        raise BadMessage("policy-changed", "this device's policy no longer approves it")
     tasks = subject.tasks(company.signers)
     try:
         if company.first is None:
@@ -158,7 +158,7 @@ def _signed(visit: Visit, ticket: Ticket, company: Company, turn: Turn) -> Signe
             sealed = visit.pools.use_up(subject.wallet, company.first, subject.count, turn)
             part = vault.sign_from_pool(subject.wallet, sealed, me, company.others, tasks)
     except ValueError as error:
-        raise BadLetter("order-nonces", str(error)) from None
+        raise BadMessage("order-nonces", str(error)) from None
     session_id = subject.session_id((*company.others, Signer(me, part[0])))
     node.beats.keep(filter(None, (statement_of(one.verdict_letter) for one in company.approvals)), turn)
     return node.signing.orders.keep(ticket, session_id, company.digest, part, turn)

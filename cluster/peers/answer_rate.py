@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 
 LIVES_ANSWERED = 8
 """So many lives (boot ids) of one peer are answered at a time, however often it starts."""
@@ -30,7 +30,7 @@ class Answering:
         self._every_ms = every_ms
         self._answers: dict[bytes, dict[bytes, _Answer]] = {}
 
-    def due(self, asked: Letter, attempt: int, now_ms: int) -> bool:
+    def due(self, asked: Message, attempt: int, now_ms: int) -> bool:
         """Whether to answer this question, the life's `attempt`th; it counts as answered then."""
         boot_id = asked.header.boot_id
         lives = self._answers.setdefault(asked.header.sender, {})  # the one answered last stands last

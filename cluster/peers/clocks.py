@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter
+from cluster.messages.codec import Message
 from cluster.messages.kinds import ClockAsk, ClockSaid, Kind
 from cluster.peers.answer_rate import Answering
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
@@ -50,7 +50,7 @@ class _Circle:
     t: int
 
 
-class ClockDesk:
+class ClockHandler:
     """Asks the other nodes for the time while this one's clock is in doubt, and answers them."""
 
     def __init__(
@@ -66,23 +66,23 @@ class ClockDesk:
         self._asked_ms: int | None = None
         self._attempts = 0
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """What the coordinator carries: another node's question, or its answer to this one."""
-        inner = open_carried(letter.body, _CARRIED, "about a clock")
+        inner = open_carried(message.body, _CARRIED, "about a clock")
         check_peer(inner, self._me, self._roster, "clock-stranger")
         if isinstance(inner.body, ClockAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
                 self._answer(inner, inner.body.attempt, turn)
         elif isinstance(inner.body, ClockSaid):
-            self._hear(inner.header.sender, inner.body, turn)
+            self._receive(inner.header.sender, inner.body, turn)
 
-    def _answer(self, asked: Letter, attempt: int, turn: Turn) -> None:
+    def _answer(self, asked: Message, attempt: int, turn: Turn) -> None:
         said = ClockSaid(asked.header.sender, asked.header.boot_id, attempt, turn.now.wall_ms)
         for coordinator in turn.coordinators:
-            turn.tell(Kind.CLOCK_SAID, coordinator, said)
+            turn.send(Kind.CLOCK_SAID, coordinator, said)
 
-    def _hear(self, peer: bytes, said: ClockSaid, turn: Turn) -> None:
+    def _receive(self, peer: bytes, said: ClockSaid, turn: Turn) -> None:
         """An answer to another node, to an earlier life of this one, or to an older question, says nothing here."""
         asked = (self._me, self._boot_id, self._attempts)
         if (said.asker, said.asker_boot_id, said.attempt) == asked:
@@ -104,7 +104,7 @@ class ClockDesk:
             self._asked_ms = turn.now.monotonic_ms
             self._attempts += 1
             for coordinator in turn.coordinators:
-                turn.tell(Kind.CLOCK_ASK, coordinator, ClockAsk(self._attempts))
+                turn.send(Kind.CLOCK_ASK, coordinator, ClockAsk(self._attempts))
         return False
 
     def due(self) -> int | None:
@@ -122,10 +122,10 @@ class ClockDesk:
     def keep(self, turn: Turn) -> None:
         """Remember of the clock what a restart must know."""
         while (entry := self._judge.clock_entry(turn.now)) is not None:
-            turn.note(entry)
+            turn.store(entry)
         recovered = self._judge.recovery_entry(turn.now)
         if recovered is not None:
-            turn.note(recovered)
+            turn.store(recovered)
 
     def _circles(self) -> list[_Circle]:
         """The members of each wallet, or all nodes before there is one; none where this node is alone."""

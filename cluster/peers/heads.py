@@ -15,16 +15,16 @@ from msgspec.structs import replace
 from cluster.judge.judgement import Judge, Judgement
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter
-from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedLetter
+from cluster.messages.codec import BadMessage, Message
+from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedMessage
 from cluster.messages.statements import read_statement
 from cluster.peers.answer_rate import Answering
-from cluster.peers.heartbeats import BeatDesk
-from cluster.records.clocks import BootKept, RecoveredKept
-from cluster.records.heads import LineageKept, QuarantineKept
+from cluster.peers.heartbeats import BeatHandler
+from cluster.records.clocks import BootRecord, RecoveredRecord
+from cluster.records.heads import LineageRecord, QuarantineRecord
 from cluster.records.log import NO_ANCHOR, Anchored, Body, Head, Record
-from cluster.records.past import Chain
-from cluster.records.snapshots import SnapshotKept
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -79,7 +79,7 @@ class _Asking:
     seen_lineage: int = 0
 
 
-class HeadDesk:
+class HeadHandler:
     """Proves this node's own head after a start, answers the others, and keeps the quarantine."""
 
     def __init__(
@@ -89,9 +89,9 @@ class HeadDesk:
         boot_id: bytes,
         judge: Judge,
         wallets: Mapping[bytes, Wallet],
-        beats: BeatDesk,
+        beats: BeatHandler,
         anchored: Anchored,
-        chain: Chain,
+        chain: RecordLog,
     ) -> None:
         self._roster = roster
         self._me = me
@@ -109,23 +109,23 @@ class HeadDesk:
         self._known: tuple[bool, int, bool, bool] = (False, 0, False, False)
         self.deeds = 0
         self.lineage = 0
-        self.quarantine: QuarantineKept | None = None
+        self.quarantine: QuarantineRecord | None = None
 
     # Records.
 
     def apply(self, entry: Body) -> None:
         """Take one of the node's records into account."""
         match entry:
-            case QuarantineKept():
+            case QuarantineRecord():
                 self.quarantine = entry
-            case BootKept():
+            case BootRecord():
                 self._started = True
-            case RecoveredKept(confirmed=False) if not self._started:
+            case RecoveredRecord(confirmed=False) if not self._started:
                 # Made anew from words. One that follows a whole chain, of a state store, is about budgets alone.
                 self._rebuilt = True
-            case SnapshotKept(deeds=deeds):
+            case SnapshotRecord(deeds=deeds):
                 self.deeds = deeds
-            case LineageKept(lineage=lineage):
+            case LineageRecord(lineage=lineage):
                 self.lineage, self.quarantine, self._rebuilt = lineage, None, False
             case _:
                 pass
@@ -206,12 +206,12 @@ class HeadDesk:
 
     # Letters.
 
-    def receive(self, letter: Letter, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """What the coordinator carries: another node's question, or its answer to this one."""
-        inner = open_carried(letter.body, _CARRIED, "about a head")
+        inner = open_carried(message.body, _CARRIED, "about a head")
         check_peer(inner, self._me, self._roster, "head-stranger")
         if isinstance(inner.body, HeadSaid):
-            self._hear(inner.header.sender, inner.body, turn)
+            self._receive(inner.header.sender, inner.body, turn)
         elif isinstance(inner.body, HeadAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
@@ -221,9 +221,9 @@ class HeadDesk:
         known = self._beats.peers[asker].lives.statements
         said = HeadSaid(asker, boot_id, tuple(statement.letter for statement in known))
         for coordinator in turn.coordinators:
-            turn.tell(Kind.HEAD_SAID, coordinator, said)
+            turn.send(Kind.HEAD_SAID, coordinator, said)
 
-    def _hear(self, peer: bytes, said: HeadSaid, turn: Turn) -> None:
+    def _receive(self, peer: bytes, said: HeadSaid, turn: Turn) -> None:
         """An answer to another node, or to an earlier life of this one, says nothing here."""
         if (said.asker, said.asker_boot_id) != (self._me, self._boot_id):
             return
@@ -231,11 +231,11 @@ class HeadDesk:
             self.handed_back(peer, signed, turn)
         self._asking.answered.add(peer)
 
-    def handed_back(self, peer: bytes, signed: SignedLetter, turn: Turn) -> None:
+    def handed_back(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
         """A peer hands back what this node once said of its chain."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
-            raise BadLetter("head-stranger", "it hands back a letter that this node did not write")
+            raise BadMessage("head-stranger", "it hands back a letter that this node did not write")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
     def stand_alone(self, turn: Turn) -> None:
@@ -245,7 +245,7 @@ class HeadDesk:
         elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
             self._vouched = True
 
-    def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedLetter, turn: Turn) -> None:
+    def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedMessage, turn: Turn) -> None:
         """A statement of an earlier lineage is settled; one of this lineage must lie on the chain."""
         self._asking.seen_lineage = max(self._asking.seen_lineage, lineage)
         if self._rebuilt or self.quarantine is not None or lineage < self.lineage:
@@ -253,10 +253,10 @@ class HeadDesk:
         if lineage > self.lineage or not self._passed(head):
             self._shut(lineage, head.height, peer, signed, turn)
 
-    def _shut(self, lineage: int, height: int, by: bytes, signed: SignedLetter | None, turn: Turn) -> None:
+    def _shut(self, lineage: int, height: int, by: bytes, signed: SignedMessage | None, turn: Turn) -> None:
         """Into quarantine, from this step on."""
         here = self.trail_height(turn)
-        turn.note(QuarantineKept(turn.now.wall_ms, self.lineage, here, lineage, height, by, signed))
+        turn.store(QuarantineRecord(turn.now.wall_ms, self.lineage, here, lineage, height, by, signed))
         who = "its anchor" if by == NO_ID else self._roster.name_of(by)
         text = f"this node's records end at {here}, and {who} knows of {height}: an older copy, so nothing is signed"
         turn.notify(Notice(self._me, "", text, ROLLBACK))
@@ -265,15 +265,15 @@ class HeadDesk:
         """Something that no start read was altered on the disk: this chain vouches for nothing any more."""
         if self.quarantine is None:
             here = self.trail_height(turn)
-            turn.note(
-                QuarantineKept(turn.now.wall_ms, self.lineage, here, self.lineage, here, self._me, None)
+            turn.store(
+                QuarantineRecord(turn.now.wall_ms, self.lineage, here, self.lineage, here, self._me, None)
             )
         turn.notify(Notice(self._me, "", f"{what}: nothing is signed", ROLLBACK))
 
     @staticmethod
     def trail_height(turn: Turn) -> int:
         """Where the chain ends, the records of this step not counted."""
-        return turn.head.height - len(turn.noted)
+        return turn.head.height - len(turn.stored)
 
     # Time, and the owner.
 
@@ -292,7 +292,7 @@ class HeadDesk:
         asking.asked_ms = now_ms
         asking.attempts += 1
         for coordinator in turn.coordinators:
-            turn.tell(Kind.HEAD_ASK, coordinator, HeadAsk(asking.attempts))
+            turn.send(Kind.HEAD_ASK, coordinator, HeadAsk(asking.attempts))
 
     def _enough(self) -> bool:
         """Whether so many have answered that no more need be asked, whatever an anchor says."""
@@ -325,8 +325,8 @@ class HeadDesk:
     def _exhaust(self, turn: Turn) -> None:
         """What was spent until now may be among what was lost."""
         at_ms = max(turn.now.wall_ms, self._judge.budget_time(turn.now))
-        entry = RecoveredKept(at_ms, confirmed=not self._judge.clock_in_doubt)
-        turn.note(entry)
+        entry = RecoveredRecord(at_ms, confirmed=not self._judge.clock_in_doubt)
+        turn.store(entry)
 
     def _go_on(self, turn: Turn) -> None:
         """Another lineage begins, with its budgets exhausted: what was said in earlier ones binds this chain no more.
@@ -338,6 +338,6 @@ class HeadDesk:
         lineage = max(self.lineage, self._asking.seen_lineage, seen) + 1
         # There may have been further ones, hidden from here or from the peers heard; none of those was this second.
         lineage = max(lineage, lineage_at(turn.now.wall_ms))
-        turn.note(LineageKept(turn.now.wall_ms, lineage))
+        turn.store(LineageRecord(turn.now.wall_ms, lineage))
         turn.lineage = self.lineage
         self._vouched = True

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from cluster.judge.judgement import Judge
 from cluster.machine.clocks_apart import Apart, OtherClocks, apart
 from cluster.machine.step import Notice, Now
-from cluster.machine.turn import LETTER_LIFE_MS, Turn
-from cluster.messages.codec import BadLetter, Letter, open_inner
+from cluster.machine.turn import MESSAGE_LIFE_MS, Turn
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.heads import MAX_WALLETS, TAG_BYTES
-from cluster.messages.kinds import Beats, Heartbeat, Kind, SignedLetter, WalletBeat
+from cluster.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.messages.statements import Statement, read_statement, statement_of
 from cluster.peers.lives import ROLLED_BACK, Doubt, Lives
 from cluster.records.heads import PeerDoubted, PeerHead, PeerHeads, PeerTrusted
@@ -70,7 +70,7 @@ class Peer:
     settled: int = 0
 
 
-class BeatDesk:
+class BeatHandler:
     """Says this node's heartbeats, hears those of the others, and knows whose approvals are not to be trusted."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
@@ -110,16 +110,16 @@ class BeatDesk:
         peers = ((self.peers.get(head.node), head) for head in entry.heads)
         return any(peer is not None and head in {peer.kept, peer.trusted} for peer, head in peers)
 
-    def _relive(self, peer: Peer, letter: SignedLetter) -> None:
-        peer.lives.take(read_statement(letter, self._roster.cluster_id), beat=0)
+    def _relive(self, peer: Peer, message: SignedMessage) -> None:
+        peer.lives.take(read_statement(message, self._roster.cluster_id), beat=0)
 
     def settle(self) -> None:
         """All records are read: what peers were known to have said is what their next letters are held against."""
         for peer in self.peers.values():
-            letters = [] if peer.kept is None else [peer.kept.letter]
+            messages = [] if peer.kept is None else [peer.kept.letter]
             doubted = () if peer.doubt is None else (peer.doubt.newer, peer.doubt.older)
-            for letter in (*letters, *doubted):
-                self._relive(peer, letter)
+            for message in (*messages, *doubted):
+                self._relive(peer, message)
 
     def _hold(self, head: PeerHead) -> None:
         peer = self.peers.get(head.node)
@@ -130,7 +130,7 @@ class BeatDesk:
 
     # Speaking.
 
-    def say(self, deeds: int, turn: Turn, tip: tuple[int, bytes] = (0, bytes(32))) -> None:
+    def send(self, deeds: int, turn: Turn, tip: tuple[int, bytes] = (0, bytes(32))) -> None:
         """Say a heartbeat to each coordinator; now and then, write down how far the others have come.
 
         `tip` is the newest block that this node knows of: its height and hash.
@@ -149,7 +149,7 @@ class BeatDesk:
             echoes=tuple(self._echo(entry.identity) for entry in self._roster.nodes),
         )
         for coordinator in turn.coordinators:
-            outgoing = turn.tell(Kind.HEARTBEAT, coordinator, beat)
+            outgoing = turn.send(Kind.HEARTBEAT, coordinator, beat)
             self._said[_tag(outgoing.signature)] = (self._beats, turn.now.monotonic_ms)
         while len(self._said) > REMEMBERED_BEATS:
             self._said.pop(next(iter(self._said)))
@@ -197,7 +197,7 @@ class BeatDesk:
             if kept is None or (kept.lineage, kept.height) < (head.lineage, head.height):
                 heads.append(head)
         if heads:
-            turn.note(PeerHeads(turn.now.wall_ms, tuple(heads)))
+            turn.store(PeerHeads(turn.now.wall_ms, tuple(heads)))
 
     # Hearing.
 
@@ -209,18 +209,18 @@ class BeatDesk:
         self._link_heard_ms = now_ms
 
     def receive(self, beats: Beats, turn: Turn) -> None:
-        """What a coordinator carries: heartbeats of other nodes; BadLetter when one is not genuine."""
+        """What a coordinator carries: heartbeats of other nodes; BadMessage when one is not genuine."""
         for signed in beats.beats:
-            letter = open_inner(signed, Kind.HEARTBEAT)
-            if letter.header.cluster_id != self._roster.cluster_id:
-                raise BadLetter("letter-cluster", "it is about another cluster")
-            peer = self.peers.get(letter.header.sender)
+            message = open_inner(signed, Kind.HEARTBEAT)
+            if message.header.cluster_id != self._roster.cluster_id:
+                raise BadMessage("letter-cluster", "it is about another cluster")
+            peer = self.peers.get(message.header.sender)
             if peer is None:
-                raise BadLetter("beat-stranger", "it is not from another node of the roster")
-            self._beat(peer, letter, turn)
+                raise BadMessage("beat-stranger", "it is not from another node of the roster")
+            self._beat(peer, message, turn)
 
-    def _beat(self, peer: Peer, letter: Letter, turn: Turn) -> None:
-        header, body = letter.header, letter.body
+    def _beat(self, peer: Peer, message: Message, turn: Turn) -> None:
+        header, body = message.header, message.body
         assert isinstance(body, Heartbeat)
         if header.boot_id == peer.boot_id and header.sequence <= peer.sequence:
             return
@@ -228,14 +228,14 @@ class BeatDesk:
         # Only the present life echoes what was said last; and it stands above the others, as each start makes a record.
         fresher = echo > 0 and (peer.fresh_ms is None or echoed_ms > peer.fresh_ms)
         further = peer.beat is None or _place(body) > _place(peer.beat)
-        self._take(letter, echo, turn)
+        self._take(message, echo, turn)
         if header.boot_id != peer.boot_id and not (fresher or further):
             return  # an earlier life's, kept back: it speaks no more
         peer.beat, peer.boot_id, peer.sequence = body, header.boot_id, header.sequence
-        peer.tag = _tag(letter.signed.signature)
+        peer.tag = _tag(message.signed.signature)
         if echo:
             peer.fresh_ms = max(peer.fresh_ms or 0, echoed_ms)
-            self.clocks.hear(header.sender, body.clock_ms, turn.now)
+            self.clocks.receive(header.sender, body.clock_ms, turn.now)
 
     def _echoed(self, beat: Heartbeat) -> tuple[int, int]:
         """Which of this node's heartbeats a peer had heard, and when that was said; zeros for none that is known."""
@@ -243,33 +243,33 @@ class BeatDesk:
         tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
         return self._said.get(tag, (0, 0))
 
-    def approved(self, letters: Iterable[Letter], turn: Turn, offline: Container[bytes] = ()) -> bytes:
+    def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
         """Take the verdicts of an order into account; the node (identity key) not to be signed with, or none.
 
         A verdict from below what another life of its maker has said proves nothing, as it may only be late; but its
         nonces are gone then, or records are, and a coordinator that hides heartbeats hides which. Each visit to an
         `offline` node is a life, and what it has signed comes back in any order.
         """
-        for letter in letters:
-            node = letter.header.sender
-            peer, statement = self.peers.get(node), statement_of(letter)
+        for message in messages:
+            node = message.header.sender
+            peer, statement = self.peers.get(node), statement_of(message)
             if peer is None or statement is None:
                 continue
-            self._take(letter, 0, turn)
+            self._take(message, 0, turn)
             if peer.doubt is not None or (node not in offline and peer.lives.outdone(statement)):
                 return node
         return b""
 
-    def _take(self, letter: Letter, echo: int, turn: Turn) -> None:
-        statement = statement_of(letter)
-        peer = self.peers[letter.header.sender]
+    def _take(self, message: Message, echo: int, turn: Turn) -> None:
+        statement = statement_of(message)
+        peer = self.peers[message.header.sender]
         assert statement is not None  # heartbeats and verdicts make one
         doubt = peer.lives.take(statement, beat=self._beats, echo=echo)
         settles = echo and peer.settled < MAX_SETTLED
         old = peer.doubt
         if settles and old is not None and old.code == ROLLED_BACK and statement.lineage > old.lineage:
             peer.settled += 1
-            turn.note(PeerTrusted(turn.now.wall_ms, statement.node))
+            turn.store(PeerTrusted(turn.now.wall_ms, statement.node))
         elif doubt is not None:
             self._doubt(peer, doubt, turn)
 
@@ -280,7 +280,7 @@ class BeatDesk:
             return
         node, name = doubt.newer.node, self._roster.name_of(doubt.newer.node)
         older, newer = doubt.older, doubt.newer
-        turn.note(PeerDoubted(turn.now.wall_ms, node, doubt.code, older.lineage, newer.letter, older.letter))
+        turn.store(PeerDoubted(turn.now.wall_ms, node, doubt.code, older.lineage, newer.letter, older.letter))
         what = (
             f"{name} speaks from an older copy of its records ({doubt.newer.height}, and {doubt.older.height} before)"
             if doubt.code == ROLLED_BACK
@@ -302,14 +302,14 @@ class BeatDesk:
         peer = self.peers.get(node)
         if peer is None or peer.doubt is None:
             raise ValueError("nothing is doubted of this node")
-        turn.note(PeerTrusted(turn.now.wall_ms, node))
+        turn.store(PeerTrusted(turn.now.wall_ms, node))
 
     def clocks_apart(self, now: Now) -> Apart:
         """Whose clock is wrong, this one's or which of the others': what coordinators and fresh heartbeats say."""
         ahead_ms = self.clocks.ahead_ms(now)
         for node, peer in self.peers.items():
             # One that does not hear us echoes nothing; but what was kept back never comes from the future.
-            if peer.beat is not None and peer.beat.clock_ms - now.wall_ms > LETTER_LIFE_MS:
+            if peer.beat is not None and peer.beat.clock_ms - now.wall_ms > MESSAGE_LIFE_MS:
                 ahead_ms.setdefault(node, peer.beat.clock_ms - now.wall_ms)
         return apart({self._roster.name_of(who): ms for who, ms in ahead_ms.items()})
 

@@ -18,12 +18,12 @@ from cluster.airgap.series import Series, series
 from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
 from cluster.messages.codec import decode, encode
 from cluster.messages.offline import BundleAsk, BundleTold, Outcome
-from cluster.messages.types import SignedLetter
+from cluster.messages.types import SignedMessage
 from cluster.offline.envelope import Back, There, unwrap, wrap
 from cluster.offline.round_trip import Brought, refusing
 from cluster.offline.told import names, trouble
 from cluster.phone.node import PhoneNode
-from cluster.phone.world import TRIP, Journal, World
+from cluster.phone.world import ROUND_TRIP, Journal, World
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.confirmation_code import request_words
 
@@ -34,11 +34,11 @@ PATIENCE_MS = 30_000
 Facts = dict[str, object]
 
 
-class TripKept(Struct, array_like=True, frozen=True):
+class RoundTripRecord(Struct, array_like=True, frozen=True):
     """The bundle, the answer once it is taken, and what the coordinator last said to that answer."""
 
-    bundle: SignedLetter
-    answer: SignedLetter | None = None
+    bundle: SignedMessage
+    answer: SignedMessage | None = None
     told: BundleTold | None = None
 
 
@@ -67,10 +67,10 @@ class Carrying:
         if header.request_id.hex() != request:
             raise Misbehaviour("the coordinator gave another bundle than was asked for")
         self._read(told.bundle)
-        await self._keep(request, TripKept(told.bundle))
+        await self._keep(request, RoundTripRecord(told.bundle))
         return {}
 
-    async def trip(self, request: str) -> Facts:
+    async def round_trip(self, request: str) -> Facts:
         """What the owner takes along, and how far the trip has come."""
         kept = self._kept(request)
         brought, told = self._read(kept.bundle), kept.told
@@ -105,7 +105,7 @@ class Carrying:
         progress = self._collector.add(data)
         if is_all or progress.is_complete:
             answer = self._answer(request, self._collector.bundle())
-            await self._keep(request, TripKept(self._kept(request).bundle, answer))
+            await self._keep(request, RoundTripRecord(self._kept(request).bundle, answer))
         return {"have": progress.have, "needed": progress.needed}
 
     async def hand_in(self, request: str) -> Facts:
@@ -123,7 +123,7 @@ class Carrying:
         await self._keep(request, None)
         return {}
 
-    def _answer(self, request: str, data: bytes) -> SignedLetter:
+    def _answer(self, request: str, data: bytes) -> SignedMessage:
         content = unwrap(data)
         if not isinstance(content, Back):
             raise UsageError("this is not an answer: bring what `assent offline sign` gives")
@@ -133,18 +133,18 @@ class Carrying:
             raise UsageError("this answer is about another request")
         return content.answer
 
-    def _read(self, bundle: SignedLetter) -> Brought:
+    def _read(self, bundle: SignedMessage) -> Brought:
         with refusing():
             return Brought.read(bundle, self._roster, read_bundle(bundle, self._roster, None)[0].addressee)
 
-    def _kept(self, request: str) -> TripKept:
-        raw = self._journal.things.get(TRIP + request)
+    def _kept(self, request: str) -> RoundTripRecord:
+        raw = self._journal.things.get(ROUND_TRIP + request)
         if not raw:
             raise StateError("this phone carries nothing for this request")
-        return decode(raw, TripKept)
+        return decode(raw, RoundTripRecord)
 
-    async def _keep(self, request: str, kept: TripKept | None) -> None:
-        await self._journal.commit(things={TRIP + request: b"" if kept is None else encode(kept)})
+    async def _keep(self, request: str, kept: RoundTripRecord | None) -> None:
+        await self._journal.commit(things={ROUND_TRIP + request: b"" if kept is None else encode(kept)})
         self._shown = {}
 
     async def _ask(self, asked: BundleAsk) -> BundleTold:

@@ -58,13 +58,13 @@ class BrowserWorld:
         except Exception:
             raise PeerError(f"the first device does not answer at {where}") from None
 
-    def dial(self, where: str) -> None:
+    def connect(self, where: str) -> None:
         """A WebSocket for letters, which the worker keeps up."""
-        self._js.dial(where)
+        self._js.connect(where)
 
-    def say(self, message: bytes) -> None:
+    def send(self, message: bytes) -> None:
         """Over that line."""
-        self._js.say(message)
+        self._js.send(message)
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
         """An event of the worker."""
@@ -146,21 +146,21 @@ class BrowserPhone:
             "ask": lambda: phone.ask(given["request"], secret),
             "move": lambda: phone.move(given["link"], proof),
             "lock": phone.lock,
-            **trip_acts(lambda: phone.carrying, given),
+            **round_trip_acts(lambda: phone.carrying, given),
         }
         if name not in acts:
             raise UsageError(f"this release of the app does not know {name}")
         return await acts[name]()
 
 
-def trip_acts(
+def round_trip_acts(
     carrying: Callable[[], Carrying], given: dict[str, Any]
 ) -> dict[str, Callable[[], Awaitable[dict[str, object]]]]:
     """The acts of a trip to an offline device; only such an act calls `carrying`."""
     request = given.get("request", "")
     return {
         "export": lambda: carrying().export(request, given["to"]),
-        "trip": lambda: carrying().trip(request),
+        "trip": lambda: carrying().round_trip(request),
         "frame": lambda: carrying().frame(request, given["form"], given["version"], given["step"]),
         "take": lambda: carrying().take(
             request, bytes.fromhex(given["data"]), is_first=given["first"], is_all=given["all"]

@@ -21,7 +21,7 @@ from curve import tagged_hash
 __all__ = [
     "DEVICE_VERSION",
     "SECRET_BYTES",
-    "DeviceKept",
+    "DeviceRecord",
     "device_of",
     "keep_device",
     "me_of",
@@ -37,7 +37,7 @@ _DEVICE = "device"
 _CONTEXT = b"phone seed under a passkey"
 
 
-class DeviceKept(Struct, array_like=True, frozen=True):
+class DeviceRecord(Struct, array_like=True, frozen=True):
     """What a phone is, as it lies in its storage; `door` is where its cluster is reached."""
 
     version: int
@@ -49,13 +49,13 @@ class DeviceKept(Struct, array_like=True, frozen=True):
     door: str = ""
 
 
-def device_of(journal: Journal) -> DeviceKept | None:
+def device_of(journal: Journal) -> DeviceRecord | None:
     """Who this is; None on a new phone, StateError where that makes no sense."""
     raw = journal.things.get(_DEVICE)
     if not raw:
         return None
     try:
-        found = decode(raw, DeviceKept)
+        found = decode(raw, DeviceRecord)
     except ValueError:
         found = None
     if found is None or found.version != DEVICE_VERSION:
@@ -65,7 +65,7 @@ def device_of(journal: Journal) -> DeviceKept | None:
     return found
 
 
-def keep_device(device: DeviceKept) -> dict[str, bytes]:
+def keep_device(device: DeviceRecord) -> dict[str, bytes]:
     """What is to be committed of it."""
     return {_DEVICE: encode(device)}
 
@@ -75,7 +75,7 @@ def sealed(seed: Seed, secret: bytes, world: World) -> bytes:
     return seal_with_key(_key(secret), seed.expose(), context=_CONTEXT, nonce=world.random(NONCE_BYTES))
 
 
-def unsealed(device: DeviceKept, secret: bytes) -> Seed:
+def unsealed(device: DeviceRecord, secret: bytes) -> Seed:
     """The seed, to be wiped by the caller; WrongPassphrase when this is another passkey's answer."""
     try:
         return Seed(unseal_with_key(_key(secret), device.sealed, context=_CONTEXT))
@@ -85,7 +85,7 @@ def unsealed(device: DeviceKept, secret: bytes) -> Seed:
         ) from None
 
 
-def me_of(device: DeviceKept, seed: Seed) -> Me:
+def me_of(device: DeviceRecord, seed: Seed) -> Me:
     """Who sits at the table."""
     roles = (TREASURER,) if device.role == "person" else ()
     part = part_of(seed, device.role, device.name, device.network, roles=roles)

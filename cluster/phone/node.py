@@ -8,13 +8,13 @@ from contextlib import contextmanager
 from msgspec import Struct, to_builtins
 
 from cluster.admin.facts import called, text_of
-from cluster.admin.node_handler import NodeDesk
+from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
 from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import decode, encode
-from cluster.messages.types import Bytes32, SignedLetter
+from cluster.messages.types import Bytes32, SignedMessage
 from cluster.node.node import Node
 from cluster.node.plans import Stage
 from cluster.phone.others import Others, is_verdict
@@ -46,7 +46,7 @@ ANCHOR = "anchor"
 _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
 
-class AnchorKept(Struct, array_like=True, frozen=True):
+class AnchorRecord(Struct, array_like=True, frozen=True):
     """How far the records had come: with it a phone that restarts all day signs without waiting for its peers."""
 
     lineage: int
@@ -56,14 +56,14 @@ class AnchorKept(Struct, array_like=True, frozen=True):
 
 def new_anchor() -> dict[str, bytes]:
     """The anchor of a chain that is still to be made."""
-    return {ANCHOR: encode(AnchorKept(0, 0, GENESIS))}
+    return {ANCHOR: encode(AnchorRecord(0, 0, GENESIS))}
 
 
 def _anchored(journal: Journal) -> Anchored:
     raw = journal.things.get(ANCHOR)
     if not raw:
         return NO_ANCHOR
-    kept = decode(raw, AnchorKept)
+    kept = decode(raw, AnchorRecord)
     return Anchored(Head(kept.height, kept.head), kept.lineage, "")
 
 
@@ -100,7 +100,7 @@ class PhoneNode:
             records=records,
             anchored=_anchored(journal),
         )
-        self._desk = NodeDesk(self.node, roster_exact, judge, lambda: journal.records)
+        self._handler = NodeHandler(self.node, roster_exact, judge, lambda: journal.records)
         self._journal = journal
         self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)
 
@@ -151,10 +151,10 @@ class PhoneNode:
 
     async def letter(self, message: bytes) -> None:
         """The line brought a letter for the node, or a copy of what another node said."""
-        signature, letter = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
-        if not is_verdict(letter):
+        signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
+        if not is_verdict(msg):
             await self.running.letter(message)
-        elif self._others.hear(SignedLetter(letter, signature)):
+        elif self._others.receive(SignedMessage(msg, signature)):
             self._world.tell("step", {})
 
     @property
@@ -224,7 +224,7 @@ class PhoneNode:
 
     async def _answered(self, request: Mapping[str, object]) -> dict[str, object]:
         def act(now: Now, entropy: bytes) -> tuple[object, Step | None]:
-            return self._desk.handle(request, now, entropy)
+            return self._handler.handle(request, now, entropy)
 
         found = to_builtins(await self.running.answer(act))
         assert isinstance(found, dict)
@@ -235,4 +235,4 @@ class PhoneNode:
         if not self.node.heads.settled:
             return {}
         head = self.node.head
-        return {ANCHOR: encode(AnchorKept(self.node.heads.lineage, head.height, head.hash))}
+        return {ANCHOR: encode(AnchorRecord(self.node.heads.lineage, head.height, head.hash))}

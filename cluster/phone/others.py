@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.messages.codec import BadLetter, header_of, open_inner
-from cluster.messages.kinds import Decision, Kind, SignedLetter, Verdict
+from cluster.messages.codec import BadMessage, header_of, open_inner
+from cluster.messages.kinds import Decision, Kind, SignedMessage, Verdict
 from cluster.roster.roster import Roster
 
 __all__ = ["Others", "is_verdict"]
@@ -11,11 +11,11 @@ __all__ = ["Others", "is_verdict"]
 MOST = 4_096
 
 
-def is_verdict(letter: bytes) -> bool:
+def is_verdict(message: bytes) -> bool:
     """Whether the door shows a copy: nobody writes a verdict to a node."""
     try:
-        return header_of(letter).kind is Kind.VERDICT
-    except BadLetter:
+        return header_of(message).kind is Kind.VERDICT
+    except BadMessage:
         return False
 
 
@@ -26,13 +26,13 @@ class Others:
         self._roster = roster
         self._said: dict[tuple[str, str], Verdict] = {}
 
-    def hear(self, signed: SignedLetter) -> bool:
+    def receive(self, signed: SignedMessage) -> bool:
         """Take a verdict, if a node of this cluster signed it and none is newer; whether that changes what is shown."""
         try:
-            letter = open_inner(signed, Kind.VERDICT)
-        except BadLetter:
+            message = open_inner(signed, Kind.VERDICT)
+        except BadMessage:
             return False
-        header, verdict = letter.header, letter.body
+        header, verdict = message.header, message.body
         assert isinstance(verdict, Verdict)
         if header.cluster_id != self._roster.cluster_id or self._roster.node(header.sender) is None:
             return False

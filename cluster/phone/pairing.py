@@ -8,10 +8,10 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError
-from cluster.joining.gateway import TableSeal
+from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
-from cluster.joining.participant import Me, MeetingOver, Seat, read_heard
+from cluster.joining.participant import Me, PairingOver, Participant, read_heard
 from cluster.joining.plan import Read
 from cluster.joining.progress import OFTEN, PROGRESS_VERSION, Progress
 from cluster.joining.summary import are_words, policy_words, strange_policies
@@ -20,7 +20,7 @@ from cluster.messages.codec import decode, encode
 from cluster.phone.world import Journal, World
 from cluster.settings.files import profile_of_text
 
-__all__ = ["JOINING", "Meeting", "look", "progress_of"]
+__all__ = ["JOINING", "Pairing", "look", "progress_of"]
 
 JOINING = "joining"
 """Under which name the progress lies in the journal."""
@@ -44,7 +44,7 @@ def progress_of(journal: Journal) -> Progress:
 
 
 async def _ask(world: World, invitation: Invitation, message: bytes) -> bytes:
-    seal = TableSeal(invitation.secret)
+    seal = PairingSeal(invitation.secret)
     answer = seal.read_answer(
         await world.ask_table(invitation.where, seal.question(message, world.random(NONCE_BYTES)))
     )
@@ -61,7 +61,7 @@ async def look(world: World, invitation: Invitation) -> Heard:
     return heard
 
 
-class Meeting:
+class Pairing:
     """One phone's way through a set-up."""
 
     def __init__(
@@ -71,9 +71,9 @@ class Meeting:
         self._world, self._journal, self._invitation, self._ready = world, journal, invitation, ready
         self.progress = replace(progress_of(journal), invitation=str(invitation))
         if self.progress.agreed is not None:
-            self.seat = Seat.again(invitation.meeting, me, profile_of_text, self.progress.agreed)
+            self.seat = Participant.again(invitation.meeting, me, profile_of_text, self.progress.agreed)
         else:
-            self.seat = Seat(invitation.meeting, me, profile_of_text, world.random(32))
+            self.seat = Participant(invitation.meeting, me, profile_of_text, world.random(32))
         self._was_wrong = False
 
     async def sit(self) -> dict[str, object]:
@@ -109,7 +109,7 @@ class Meeting:
         """The owner typed what other screens show: "" once that is on the disk, or whose words were wrong.
 
         Raises:
-            MeetingOver: they were wrong twice. Nobody may try until they fit.
+            PairingOver: they were wrong twice. Nobody may try until they fit.
         """
         if self.progress.agreed is not None:
             return ""
@@ -118,7 +118,7 @@ class Meeting:
         )
         if wrong and self._was_wrong:
             await self.differ()
-            raise MeetingOver(
+            raise PairingOver(
                 f"{wrong} shows other words: somebody may stand between the devices. No wallet was made, and nothing "
                 "can be lost. Begin anew with `assent start`",
                 "words-differ",
@@ -197,14 +197,14 @@ class Meeting:
     async def _exchange(self, *, is_first: bool = False) -> None:
         """Say all and hear all; a line that is down for a while costs nothing."""
         try:
-            answer = await _ask(self._world, self._invitation, self.seat.say())
+            answer = await _ask(self._world, self._invitation, self.seat.send())
         except PeerError:
             if is_first:
                 raise
             return
         try:
-            self.seat.hear(answer)
-        except MeetingOver as over:
+            self.seat.receive(answer)
+        except PairingOver as over:
             # What all agreed to and stands on this disk no table can end.
             if not self.progress.accepted:
                 again = "" if over.code == "words-differ" else self.progress.invitation

@@ -9,7 +9,7 @@ from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32, Count
-from cluster.phone.device import DEVICE_VERSION, DeviceKept
+from cluster.phone.device import DEVICE_VERSION, DeviceRecord
 from curve import tagged_hash
 
 __all__ = ["Papers", "Parcel", "packed", "read_parcel", "unpacked"]
@@ -32,11 +32,11 @@ class Papers(Struct, array_like=True, frozen=True):
 class Parcel(Struct, array_like=True, frozen=True):
     """The device with its seed, sealed under the passkey, and its papers, sealed under the seed."""
 
-    device: DeviceKept
+    device: DeviceRecord
     papers: bytes
 
 
-def packed(device: DeviceKept, papers: Papers, key: bytes) -> bytes:
+def packed(device: DeviceRecord, papers: Papers, key: bytes) -> bytes:
     """The parcel; the same bytes for the same content, as the nonce comes from key and content."""
     plain = encode(papers)
     nonce = tagged_hash("assent/phone/papers", key, plain)[:NONCE_BYTES]

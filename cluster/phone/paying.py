@@ -13,28 +13,28 @@ from cluster.admin.app_views import invoices_of
 from cluster.admin.facts import called
 from cluster.errors import PeerError, StateError
 from cluster.keys.seed import Seed
-from cluster.messages.codec import decode, encode, stored_letter
+from cluster.messages.codec import decode, encode, stored_message
 from cluster.messages.kinds import NO_ID, Request
 from cluster.node.ticket import State
 from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
 from cluster.phone.world import Journal, World
-from cluster.records.journal import RequestKept, SignedKept, read
+from cluster.records.journal import RequestRecord, SignedRecord, read
 from cluster.records.log import Record
 from cluster.records.swaps import SwapLocked
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.phone_requests import (
     Draw,
     Drawn,
-    Errand,
     Holdings,
     Look,
     Pay,
+    PhoneRequest,
     Taken,
     Wanted,
     read_result,
-    write_errand,
+    write_phone_request,
 )
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.subject import Subject, describe
@@ -53,7 +53,7 @@ PATIENCE_MS = 30_000
 Facts = dict[str, object]
 
 
-class HoldingsKept(Struct, array_like=True, frozen=True):
+class HoldingsRecord(Struct, array_like=True, frozen=True):
     """What the first device said, and when by this phone's clock."""
 
     at_ms: int
@@ -76,10 +76,10 @@ class Paying:
         key = HOLDINGS + wallet.wallet_id.hex()
         if fresh:
             _, said = await self._ask(wallet, Look(), Holdings)
-            await self.journal.commit(things={key: encode(HoldingsKept(self.world.now().wall_ms, said))})
+            await self.journal.commit(things={key: encode(HoldingsRecord(self.world.now().wall_ms, said))})
         if key not in self.journal.things:
             return {}
-        kept = decode(self.journal.things[key], HoldingsKept)
+        kept = decode(self.journal.things[key], HoldingsRecord)
         return {
             **asdict(kept.said),
             "history": [asdict(one) for one in kept.said.history],
@@ -123,7 +123,7 @@ class Paying:
             kept = read(record) if record.kind in {"signed", "swap-locked"} else None
             if isinstance(kept, SwapLocked):
                 is_same = kept.payment_hash == payment_hash
-            elif isinstance(kept, SignedKept):
+            elif isinstance(kept, SignedRecord):
                 is_same = (paid.script_pubkey, paid.amount_sats) in kept.payments
             else:
                 continue
@@ -176,8 +176,8 @@ class Paying:
 
     async def _ask(self, wallet: Wallet, wish: Look | Draw | Pay, kind: type[Wanted]) -> tuple[bytes, Wanted]:
         roster = self.running.roster
-        question = write_errand(
-            Errand(wallet.wallet_id, self.world.random(16), wish), self.running.identity, roster
+        question = write_phone_request(
+            PhoneRequest(wallet.wallet_id, self.world.random(16), wish), self.running.identity, roster
         )
         return read_result(await self.carry(question), question, roster, kind)
 
@@ -187,8 +187,8 @@ def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:
     for record in records:
         if record.kind == "request" and record.wallet_id == shown.wallet.wallet_id:
             kept = read(record)
-            assert isinstance(kept, RequestKept)
-            letter = stored_letter(kept.request)
-            assert isinstance(letter.body, Request)
-            if psbt_id(shown.wallet, letter.body.leaf, letter.body.psbt) == shown.psbt_id:
-                yield letter.header.request_id
+            assert isinstance(kept, RequestRecord)
+            message = stored_message(kept.request)
+            assert isinstance(message.body, Request)
+            if psbt_id(shown.wallet, message.body.leaf, message.body.psbt) == shown.psbt_id:
+                yield message.header.request_id

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
-from cluster.joining.gateway import DoorLink, answer_to
+from cluster.joining.gateway import GatewayLink, answer_to
 from cluster.joining.invitation import Invitation
 from cluster.joining.plan import Read
 from cluster.judge.profiles import Profiles, Texts
@@ -16,7 +16,7 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.phone.device import (
     DEVICE_VERSION,
-    DeviceKept,
+    DeviceRecord,
     device_of,
     keep_device,
     me_of,
@@ -25,13 +25,13 @@ from cluster.phone.device import (
 )
 from cluster.phone.keygen import made
 from cluster.phone.node import PhoneNode, new_anchor
-from cluster.phone.pairing import JOINING, Meeting, look, progress_of
+from cluster.phone.pairing import JOINING, Pairing, look, progress_of
 from cluster.phone.parcel import Parcel, packed, read_parcel, unpacked
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
-from cluster.phone.world import TRIP, Journal, World, called
-from cluster.records.journal import RosterKept, note, read
+from cluster.phone.world import ROUND_TRIP, Journal, World, called
+from cluster.records.journal import RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Record
 from cluster.roster.roster import NAME, Roster
 from cluster.settings.files import profile_of_texts
@@ -57,7 +57,7 @@ class Phone:
         self._world, self._ready = world, ready
         self.journal = Journal(world, records, things)
         self._running: PhoneNode | PhonePerson | None = None
-        self._meeting: Meeting | None = None
+        self._pairing: Pairing | None = None
         self._paying: Paying | None = None
         self._carrying: Carrying | None = None
         self._proven = world.now()
@@ -79,9 +79,9 @@ class Phone:
             "passkey": device.passkey,
             "door": device.door,
             "trips": [
-                name.removeprefix(TRIP)
+                name.removeprefix(ROUND_TRIP)
                 for name, kept in self.journal.things.items()
-                if kept and name.startswith(TRIP)
+                if kept and name.startswith(ROUND_TRIP)
             ],
         }
 
@@ -99,7 +99,7 @@ class Phone:
         if role not in {"node", "person"}:
             raise UsageError("a phone is a node or a person's device")
         seed = Seed(self._world.random(32))
-        device = DeviceKept(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
+        device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
         await self.journal.commit(things={**keep_device(device), **new_anchor()})
         words = seed.words()
         seed.wipe()
@@ -107,7 +107,7 @@ class Phone:
 
     async def kept(self, link: str) -> Facts:
         """Which lost phone a link would bring back, and the passkey that it had."""
-        device = (await self._parcel(DoorLink.read(link))).device
+        device = (await self._parcel(GatewayLink.read(link))).device
         return {"name": device.name, "passkey": device.passkey}
 
     async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
@@ -118,8 +118,8 @@ class Phone:
         """
         if device_of(self.journal) is not None:
             raise StateError("this phone has a key already: bring the lost one back in another browser")
-        source = papers_of(file) if file else await self._parcel(DoorLink.read(link))
-        door = DoorLink.read(link).where if link else ""
+        source = papers_of(file) if file else await self._parcel(GatewayLink.read(link))
+        gateway = GatewayLink.read(link).where if link else ""
         seed = (
             unsealed(source.device, secret)
             if isinstance(source, Parcel) and not words
@@ -127,13 +127,13 @@ class Phone:
         )
         try:
             papers = unpacked(source, seed) if isinstance(source, Parcel) else source
-            device, records = again(seed, papers, passkey, secret, door, self._world)
+            device, records = again(seed, papers, passkey, secret, gateway, self._world)
         finally:
             seed.wipe()
         await self.journal.commit(records, {**keep_device(device), **new_anchor()})
         return {"name": device.name}
 
-    async def _parcel(self, link: DoorLink) -> Parcel:
+    async def _parcel(self, link: GatewayLink) -> Parcel:
         return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
 
     async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
@@ -151,26 +151,26 @@ class Phone:
                     door=invitation.where,
                 )
                 await self.journal.commit(things=keep_device(device))
-            self._meeting = Meeting(self._world, self.journal, me_of(device, seed), invitation, self._ready)
+            self._pairing = Pairing(self._world, self.journal, me_of(device, seed), invitation, self._ready)
         finally:
             seed.wipe()
-        return await self._meeting.sit()
+        return await self._pairing.sit()
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
         """The owner's yes, and all that follows from it up to the first address."""
-        if self._meeting is None:
+        if self._pairing is None:
             raise StateError("this phone sits at no table: go on joining first")
         seed = unsealed(self._device(), secret)  # a yes takes the passkey, whatever was typed
-        wrong = await self._meeting.agree(typed)
+        wrong = await self._pairing.agree(typed)
         if wrong:
             seed.wipe()
             return {"wrong": wrong}
-        found = self._meeting.seat.read
-        if not self._meeting.progress.accepted:
-            found = await self._meeting.all_agreed()
-            await self._accept(found, self._meeting)
+        found = self._pairing.seat.read
+        if not self._pairing.progress.accepted:
+            found = await self._pairing.all_agreed()
+            await self._accept(found, self._pairing)
         assert found is not None
-        await self._meeting.tell()
+        await self._pairing.tell()
         running = await self._start(seed)
         result: Facts = {"wallet": "", "address": "", "backup": ""}
         if isinstance(running, PhoneNode):
@@ -197,9 +197,9 @@ class Phone:
 
     async def differ(self) -> Facts:
         """The owner says no to what all agreed on: the set-up ends on all devices."""
-        if self._meeting is not None:
-            await self._meeting.differ()
-        self._meeting = None
+        if self._pairing is not None:
+            await self._pairing.differ()
+        self._pairing = None
         return {}
 
     # A member.
@@ -266,10 +266,10 @@ class Phone:
         """The cluster's door has another address. That takes the passkey, as the parcel will be left there."""
         self._unsealed(secret).wipe()
         self._left = b""
-        where = DoorLink.read(link).where
+        where = GatewayLink.read(link).where
         await self.journal.commit(things=keep_device(replace(self._device(), door=where)))
         if self._running is not None:
-            self._world.dial(where)
+            self._world.connect(where)
         return {"door": where}
 
     async def lock(self) -> Facts:
@@ -303,7 +303,7 @@ class Phone:
 
     # Inside.
 
-    def _device(self) -> DeviceKept:
+    def _device(self) -> DeviceRecord:
         device = device_of(self.journal)
         if device is None:
             raise StateError("this phone has no key yet")
@@ -328,18 +328,18 @@ class Phone:
         if kept is None:
             return b""
         entry = read(kept)
-        assert isinstance(entry, RosterKept)
+        assert isinstance(entry, RosterRecord)
         return entry.roster
 
-    async def _accept(self, found: Read, meeting: Meeting) -> None:
+    async def _accept(self, found: Read, pairing: Pairing) -> None:
         """Roster, policy and progress in one commit: they are in force together, or not at all."""
         at_ms = self._world.now().wall_ms
-        records = [note(RosterKept(at_ms, found.plan.roster))]
+        records = [note(RosterRecord(at_ms, found.plan.roster))]
         if self._device().role == "node":
             profiles = Profiles(profile_of_texts, found.roster.network)
             policy = Texts(found.plan.policies[found.place])
             records.append(note(profiles.adopt(policy, NO_WALLET, at_ms=at_ms, policy_ms=at_ms)))
-        await self.journal.commit(records, meeting.accepted())
+        await self.journal.commit(records, pairing.accepted())
 
     async def _start(self, seed: Seed) -> PhoneNode | PhonePerson:
         if self._running is None:
@@ -351,9 +351,9 @@ class Phone:
             await running.start()
             self._running = running
             self._paying = Paying(
-                running, self.journal, self._world, lambda errand: self._call("/wallet", errand)
+                running, self.journal, self._world, lambda phone_request: self._call("/wallet", phone_request)
             )
-            self._world.dial(self._device().door)
+            self._world.connect(self._device().door)
         return self._running
 
 
@@ -364,7 +364,7 @@ def _check_name(name: str) -> str:
 
 
 def _invited(link: str) -> Invitation:
-    invitation = DoorLink.read(link).invitation
+    invitation = GatewayLink.read(link).invitation
     if invitation is None:
         raise UsageError("this link invites nobody: open the one that the first device shows")
     return invitation

@@ -9,18 +9,18 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.node.recovering import records_again
-from cluster.phone.device import DEVICE_VERSION, DeviceKept, sealed
+from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.phone.parcel import Papers
 from cluster.phone.world import World
-from cluster.records.journal import RosterKept, UsedKept, note
+from cluster.records.journal import RosterRecord, UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.backup import BackupError, read_backup
 
-__all__ = ["DOOR_PORT", "again", "papers_of"]
+__all__ = ["GATEWAY_PORT", "again", "papers_of"]
 
-DOOR_PORT = 7712
+GATEWAY_PORT = 7712
 """Where a cluster's door is, unless a link says otherwise."""
 
 
@@ -33,8 +33,8 @@ def papers_of(file: str) -> Papers:
 
 
 def again(
-    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, door: str, world: World
-) -> tuple[DeviceKept, list[Record]]:
+    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: World
+) -> tuple[DeviceRecord, list[Record]]:
     """The device that has this seed; ConfigError when the roster has none."""
     roster, at_ms = decode(papers.roster, Roster), world.now().wall_ms
     keys = seed.keys(roster.network)
@@ -44,12 +44,12 @@ def again(
         raise ConfigError(
             "these words are of no device of that wallet: look at the paper, and at the backup's name"
         )
-    records = [note(RosterKept(at_ms, papers.roster))]
+    records = [note(RosterRecord(at_ms, papers.roster))]
     if node is not None and papers.backups:
         read = [read_backup(file.encode()) for file in papers.backups]
         records = records_again(read, keys, node, at_ms=at_ms, random=world.random)
         records += [
-            note(UsedKept(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
+            note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]
     profiles = Profiles(profile_of_texts, roster.network)
     with suppress(ValueError):  # all or none: without a policy the node refuses, and its owner gives it one
@@ -58,13 +58,13 @@ def again(
             for wallet_id, text, base in papers.policies
         ]
     host = roster.coordinators[0].endpoint.removeprefix("tcp://").rpartition(":")[0]
-    device = DeviceKept(
+    device = DeviceRecord(
         DEVICE_VERSION,
         "person" if node is None else "node",
         roster.name_of(identity),
         sealed(seed, secret, world),
         passkey,
         roster.network,
-        door or f"{host}:{DOOR_PORT}",
+        gateway or f"{host}:{GATEWAY_PORT}",
     )
     return device, records

@@ -26,7 +26,7 @@ class Machine(Protocol):
     def start(self, now: Now, entropy: bytes) -> Step:
         """The first step after a start."""
 
-    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """A letter arrived."""
 
     def tick(self, now: Now, entropy: bytes) -> Step:
@@ -74,9 +74,9 @@ class Running:
 
     async def letter(self, message: bytes) -> None:
         """The line brought a signature and a letter."""
-        signature, letter = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
+        signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         await self.do(
-            lambda now, entropy: self._machine.receive(self._coordinator, letter, signature, now, entropy)
+            lambda now, entropy: self._machine.receive(self._coordinator, msg, signature, now, entropy)
         )
 
     async def tick(self) -> int:
@@ -88,11 +88,11 @@ class Running:
         return max(1, min(LONGEST_MS, self._wake_at_ms - self._world.now().monotonic_ms))
 
     async def _carry_out(self, step: Step) -> None:
-        if step.remember:
-            await self._journal.commit(step.remember, self._beside())
-        for outgoing in step.say:
+        if step.store:
+            await self._journal.commit(step.store, self._beside())
+        for outgoing in step.send:
             if outgoing.addressee == self._coordinator:
-                self._world.say(outgoing.signature + outgoing.letter)
+                self._world.send(outgoing.signature + outgoing.letter)
         self._wake_at_ms = step.wake_at_ms
-        if step.remember or step.ask or step.notify:
+        if step.store or step.ask or step.notify:
             self._world.tell("step", {})

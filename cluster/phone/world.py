@@ -10,9 +10,9 @@ from cluster.joining.gateway import DONE
 from cluster.machine.step import Now
 from cluster.records.log import Record
 
-__all__ = ["TRIP", "Journal", "World", "called"]
+__all__ = ["ROUND_TRIP", "Journal", "World", "called"]
 
-TRIP = "trip/"
+ROUND_TRIP = "trip/"
 """Before a request's id: where the journal has what is carried to an offline device, and back."""
 
 
@@ -28,10 +28,10 @@ class World(Protocol):
     async def call(self, where: str, path: str, message: bytes, *, greets: bool) -> bytes:
         """One question at the door there, as a member if it `greets`, and its answer; PeerError when none comes."""
 
-    def dial(self, where: str) -> None:
+    def connect(self, where: str) -> None:
         """Keep a line for letters to the door there, from now on."""
 
-    def say(self, message: bytes) -> None:
+    def send(self, message: bytes) -> None:
         """Send a signature and its letter over that line."""
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:

@@ -20,7 +20,7 @@ from cluster.process.driver import system_clock
 from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import CoinFacts
@@ -48,9 +48,9 @@ class ChainWatch:
     """
 
     def __init__(
-        self, place: DataDir, config: Config, watched: Watched, counted_to: Callable[[], int | None]
+        self, datadir: DataDir, config: Config, watched: Watched, counted_to: Callable[[], int | None]
     ) -> None:
-        self._place, self._config, self._watched, self._counted_to = place, config, watched, counted_to
+        self._datadir, self._config, self._watched, self._counted_to = datadir, config, watched, counted_to
         self._source: Source | None = None
         self._told: object = None
         self._news: deque[ChainNews] = deque(maxlen=1)
@@ -97,7 +97,7 @@ class ChainWatch:
     def _look(self) -> None:
         if self._source is None:
             config = self._config
-            self._source = reach(self._place.headers_file, config.network, config.chain, config.socks)
+            self._source = reach(self._datadir.headers_file, config.network, config.chain, config.socks)
         source, wallets = self._source, self._watched()
         tip = source.follow()
         seen = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}
@@ -115,7 +115,7 @@ class ChainWatch:
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
         """A wallet's book, brought up to the newest block; None when it is time to end, or another command is at it."""
         # Its addresses are derived here anew: the loop derives in its own.
-        book = Book(self._place.coins_file(wallet.wallet_id), replace(wallet.public))
+        book = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
         try:
             tip = follow(book, source, wallet.next_indexes, made_s, self._go_on)
             with (
@@ -137,7 +137,7 @@ class ChainWatch:
         if self._ends.is_set():
             raise _Ended
 
-    def _spends(self, book: Book, height: int) -> Iterator[Spent]:
+    def _spends(self, book: WalletDb, height: int) -> Iterator[Spent]:
         """What left the wallet in blocks of which the node has not counted everything, and a few before them."""
         counted_to = self._counted_to()
         if counted_to is None:
@@ -153,7 +153,7 @@ def begin_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
         made = {plan.charter.wallet_id: plan.made_ms // 1000 for plan in list(node.keygen.plans.values())}
         return {i: (one, made.get(i, 0)) for i, one in dict(node.keygen.wallets).items() if one.may_sign}
 
-    watch = ChainWatch(party.place, party.config, watched, lambda: node.chain.counted_to)
+    watch = ChainWatch(party.datadir, party.config, watched, lambda: node.chain.counted_to)
     stack.callback(watch.close)
     node.chain.expect(system_clock())
     return watch
@@ -163,7 +163,7 @@ class _Ended(Exception):
     """The watch is to end in the middle of a long read."""
 
 
-def _spent(book: Book, txid: bytes) -> Spent:
+def _spent(book: WalletDb, txid: bytes) -> Spent:
     from chain.source import Seen
 
     raw = book.raw(txid)

@@ -19,7 +19,7 @@ from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, 
 from policy.profile.tree import Mapping as Group
 
 if TYPE_CHECKING:
-    from cluster.process.gateway_config import DoorConfig
+    from cluster.process.gateway_config import GatewayConfig
     from cluster.state_store.config import StorePlace
     from cluster.walletdb.backend_config import ChainPlace
 
@@ -70,14 +70,14 @@ class Config:
     chain: tuple[ChainPlace, ...] = ()
     coordinators: Mapping[str, str] = field(default_factory=dict)
     open_requests: int = 0
-    door: DoorConfig | None = None
+    door: GatewayConfig | None = None
     tell: tuple[str, ...] = ()
     socks: str = ""
 
 
 def write_config(config: Config) -> bytes:
     """The file that `assent init` leaves."""
-    from cluster.process.gateway_config import write_door, written_list
+    from cluster.process.gateway_config import write_gateway, written_list
     from cluster.state_store.config import quoted, write_place
 
     lines = [
@@ -116,7 +116,7 @@ def write_config(config: Config) -> bytes:
     if config.door is not None:
         lines += [
             "# Where phones reach this coordinator (docs/howto/on-a-phone.md).",
-            *write_door(config.door),
+            *write_gateway(config.door),
         ]
     if config.tell:
         lines += ["# What is started when somebody is waited for.", f"tell: {written_list(config.tell)}"]
@@ -128,15 +128,15 @@ def write_config(config: Config) -> bytes:
     return "\n".join([*lines, ""]).encode()
 
 
-def read_config(place: DataDir) -> Config:
+def read_config(datadir: DataDir) -> Config:
     """Read config.yaml; ConfigError names the line, StateError says that others may open it."""
-    path = place.config_file
+    path = datadir.config_file
     if path.exists():
         check_private_file(path)  # it says whom we talk to, and may hold the token of a store
     config = parse_config(read_settings_text(path), str(path))
-    if config.network != place.network:
+    if config.network != datadir.network:
         raise ConfigError(
-            f"{path}: says network {config.network}, and stands in the directory {place.network}"
+            f"{path}: says network {config.network}, and stands in the directory {datadir.network}"
         )
     return config
 
@@ -166,8 +166,8 @@ def _config(tree: Node) -> Config:
     store = fields.get("state_store")
     if store is not None and need_text(role, "") != "node":
         raise ProfileError(store.line, store.path, "is for a node: nobody else keeps what must not be lost")
-    door, tell = fields.get("door"), fields.get("tell")
-    for node in (door, tell):
+    gateway, tell = fields.get("door"), fields.get("tell")
+    for node in (gateway, tell):
         if node is not None and need_text(role, "") != "coordinator":
             raise ProfileError(node.line, node.path, "is for a coordinator: letters pass there alone")
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
@@ -184,7 +184,7 @@ def _config(tree: Node) -> Config:
         chain=() if chain is None else _chain(chain),
         coordinators=_moved(fields.get("coordinators")),
         open_requests=_count(fields.get("open_requests")),
-        door=None if door is None else _door(door),
+        door=None if gateway is None else _gateway(gateway),
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
         socks=_socks(fields.get("socks")),
     )
@@ -202,10 +202,10 @@ def _chain(tree: Node) -> tuple[ChainPlace, ...]:
     return read_chain(tree)
 
 
-def _door(tree: Node) -> DoorConfig:
-    from cluster.process.gateway_config import read_door
+def _gateway(tree: Node) -> GatewayConfig:
+    from cluster.process.gateway_config import read_gateway
 
-    return read_door(tree)
+    return read_gateway(tree)
 
 
 def _count(tree: Node | None) -> int:

@@ -17,9 +17,9 @@ from policy.profile.tree import Mapping
 __all__ = ["store_chain"]
 
 
-def store_chain(place: DataDir, chain: Sequence[ChainPlace], socks: str) -> None:
+def store_chain(datadir: DataDir, chain: Sequence[ChainPlace], socks: str) -> None:
     """Set `chain` and `socks`; an empty value removes the key."""
-    config, file = read_config(place), place.config_file
+    config, file = read_config(datadir), datadir.config_file
     wanted, data = replace(config, chain=tuple(chain), socks=socks), None
     with suppress(SettingsError):
         text = _with_key(read_settings_text(file), "chain", write_chain(chain))

@@ -177,7 +177,7 @@ class ControlServer:
             if client.deferred is None:
                 self._drop(client)
             else:
-                self._say(client, Waiting("nothing new yet; ask again"))
+                self._send(client, Waiting("nothing new yet; ask again"))
             return None
         while not client.incoming.endswith(b"\n"):
             piece = client.socket.recv(65_536)
@@ -186,7 +186,7 @@ class ControlServer:
                 return None
             client.incoming += piece
             if len(client.incoming) > MAX_REQUEST_BYTES:
-                self._say(client, PeerError("the request is too long"))
+                self._send(client, PeerError("the request is too long"))
                 return None
         line = bytes(client.incoming)
         client.incoming.clear()
@@ -198,27 +198,27 @@ class ControlServer:
         except (ValueError, RecursionError):
             request = None
         if not isinstance(request, dict) or line.count(b"\n") != 1:
-            self._say(client, PeerError("the request is not one line with one JSON object"))
+            self._send(client, PeerError("the request is not one line with one JSON object"))
             return
         try:
             reply = self._handler(request)
         except StorageFault:
             raise
         except ClusterError as error:
-            self._say(client, error)
+            self._send(client, error)
             return
         if isinstance(reply, Deferred):
             client.deferred = reply
             client.deadline = self._clock() + DEFERRED_S
         else:
-            self._say(client, reply)
+            self._send(client, reply)
 
     def _pass_on(self, client: _Client) -> None:
         """Give a deferred answer once it is there."""
         if client.deferred is not None and client.outgoing is None and client.deferred.outcome is not None:
-            self._say(client, client.deferred.outcome)
+            self._send(client, client.deferred.outcome)
 
-    def _say(self, client: _Client, outcome: Reply | ClusterError) -> None:
+    def _send(self, client: _Client, outcome: Reply | ClusterError) -> None:
         line = _encoded(outcome)
         client.outgoing = memoryview(line)
         client.deadline = self._clock() + REQUEST_S

@@ -29,7 +29,7 @@ from cluster.transport.connector import LinkState
 from policy.profile.spend_words import Earlier
 from taproot import Spend
 
-__all__ = ["CONNECT_S", "ClientLine", "Coordinating", "PersonLine"]
+__all__ = ["CONNECT_S", "ClientConnection", "Coordinating", "PersonConnection"]
 
 CONNECT_S = 15.0
 """How long to dial before the coordinator counts as unreachable."""
@@ -53,7 +53,7 @@ class Coordinating:
     state: str
 
 
-class Dialling(Machine, Protocol):
+class Connecting(Machine, Protocol):
     """A machine that speaks to one of several coordinators at a time."""
 
     trouble: str
@@ -71,7 +71,7 @@ class _Line:
 
     def __init__(
         self,
-        machine: Dialling,
+        machine: Connecting,
         memory: Memory,
         keys: LineKeys,
         entries: Sequence[CoordinatorEntry],
@@ -116,7 +116,7 @@ class _Line:
         if error is None:  # what comes after it, such as a payment's way into a block, may take long too
             self._let_others_in()
 
-    def say(self, step: Step) -> None:
+    def send(self, step: Step) -> None:
         """Say what a step says, now or when the line stands."""
         self._driver.do(lambda now, entropy: step)
 
@@ -163,7 +163,7 @@ class _InTurns:
         self._party = party
         self._since = time.monotonic()
         self._aside_until = 0.0
-        self._knocked_at = party.place.knocked_at()
+        self._knocked_at = party.datadir.knocked_at()
 
     def append(self, records: Sequence[Record]) -> None:
         """Commit these; entering again where others were let in."""
@@ -178,11 +178,11 @@ class _InTurns:
         now_s = time.monotonic()
         if self._party.left is None and now_s - self._since >= after_s:
             self._party.leave()
-            before, self._knocked_at = self._knocked_at, self._party.place.knocked_at()
+            before, self._knocked_at = self._knocked_at, self._party.datadir.knocked_at()
             self._aside_until = now_s + ASIDE_S if after_s and before != self._knocked_at else 0.0
 
 
-class ClientLine(_Line):
+class ClientConnection(_Line):
     """The client machine and its connections; what it asks, and how that ends, is on the disk before it says more."""
 
     def __init__(self, party: Party, keys: LineKeys, book: WalletBook, coordinator: str = "") -> None:
@@ -200,12 +200,12 @@ class ClientLine(_Line):
         self._records.leave(after_s)
 
 
-class PersonLine(_Line):
+class PersonConnection(_Line):
     """A person's machine and its connections; what it says is on the disk before it leaves."""
 
     def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
         """As a client's, or to the gatherer of a rescue alone; StateError when a record makes no sense."""
-        self._party, self.place = party, party.place
+        self._party, self.place = party, party.datadir
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(
@@ -214,7 +214,7 @@ class PersonLine(_Line):
                 **_enrolled(party, keys, entries),
             )
         except ValueError as error:
-            raise StateError(f"{party.place.database}: {error}") from None
+            raise StateError(f"{party.datadir.database}: {error}") from None
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
 
     def rounds(self) -> Iterator[None]:
@@ -223,7 +223,7 @@ class PersonLine(_Line):
         yield
         for identity, endpoint in self._endpoints.items():
             if identity != first and self._reached(endpoint):
-                self.say(self.person.speak_to(identity, now(), os.urandom(32)))
+                self.send(self.person.speak_to(identity, now(), os.urandom(32)))
                 yield
 
     def replaced_by(self, spend: Spend) -> tuple[Earlier, ...]:

@@ -5,17 +5,17 @@ from __future__ import annotations
 import time
 
 from cluster.records.journal import (
-    AddressKept,
-    ClosedKept,
-    ComplaintKept,
-    CosigningKept,
-    FinalKept,
-    PersonSaidKept,
-    RequestKept,
+    AddressRecord,
+    ClosedRecord,
+    ComplaintRecord,
+    CosigningRecord,
+    FinalRecord,
+    PersonSaidRecord,
+    RequestRecord,
     note,
 )
 from cluster.records.log import Body
-from cluster.records.snapshots import EVERY, SnapshotKept
+from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
 
@@ -27,15 +27,21 @@ def _client_needs(entry: Body, _: bytes) -> bool:
     """What it asked for is looked up in all of its records (`cluster.devices.asked`)."""
     return not isinstance(
         entry,
-        RequestKept | CosigningKept | ClosedKept | FinalKept | AddressKept | ComplaintKept | SnapshotKept,
+        RequestRecord
+        | CosigningRecord
+        | ClosedRecord
+        | FinalRecord
+        | AddressRecord
+        | ComplaintRecord
+        | SnapshotRecord,
     )
 
 
 def _person_needs(entry: Body, _: bytes) -> bool:
-    if isinstance(entry, PersonSaidKept):
+    if isinstance(entry, PersonSaidRecord):
         return entry.at_ms > time.time() * 1000 - SAID_MS
     # What they approved is looked up in all of their records (`cluster.devices.replaced`).
-    return not isinstance(entry, RequestKept | ComplaintKept | SnapshotKept)
+    return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)
 
 
 NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}

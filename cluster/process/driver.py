@@ -47,7 +47,7 @@ HELD_POLL_MS = 100
 IDLE_AFTER_MS = 20
 """How long nothing must come before work ahead is done: shorter than this, a signature is under way."""
 
-HELD_LETTERS = 64
+HELD_MESSAGES = 64
 HELD_BYTES = 8 * 1024 * 1024
 HELD_MS = 20_000
 """What is kept for one peer that cannot be reached: so many letters and bytes, and for so long."""
@@ -59,7 +59,7 @@ class Machine(Protocol):
     def start(self, now: Now, entropy: bytes) -> Step:
         """The first step after a start."""
 
-    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """A letter arrived over the connection of the holder of this identity key."""
 
     def tick(self, now: Now, entropy: bytes) -> Step:
@@ -76,20 +76,20 @@ class Memory(Protocol):
 class Transcript(Protocol):
     """Where the letters that pass are written down, if anywhere (`cluster.storage.transcript_file`)."""
 
-    def heard(self, sender: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """A letter came from the holder of this identity key."""
 
-    def said(self, addressee: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """A letter is about to leave."""
 
 
 class NoTranscript:
     """What becomes of letters by default: nobody writes them down."""
 
-    def heard(self, sender: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """Nothing."""
 
-    def said(self, addressee: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """Nothing."""
 
 
@@ -109,30 +109,30 @@ def system_clock() -> Now:
 class _Held:
     """Letters for one addressee that did not leave yet: bounded, the oldest go first, and none grows old."""
 
-    __slots__ = ("_letters", "_size")
+    __slots__ = ("_messages", "_size")
 
     def __init__(self) -> None:
-        self._letters: deque[tuple[int, Outgoing]] = deque()
+        self._messages: deque[tuple[int, Outgoing]] = deque()
         self._size = 0
 
     def __bool__(self) -> bool:
-        return bool(self._letters)
+        return bool(self._messages)
 
     def add(self, outgoing: Outgoing, now_ms: int) -> None:
-        self._letters.append((now_ms + HELD_MS, outgoing))
+        self._messages.append((now_ms + HELD_MS, outgoing))
         self._size += len(outgoing.letter)
-        while len(self._letters) > HELD_LETTERS or self._size > HELD_BYTES:
+        while len(self._messages) > HELD_MESSAGES or self._size > HELD_BYTES:
             self._pop()
 
     def flush(self, links: Links, now_ms: int) -> None:
-        while self._letters:
-            until, first = self._letters[0]
+        while self._messages:
+            until, first = self._messages[0]
             if until > now_ms and not links.send(first.addressee, first.letter, first.signature):
                 return
             self._pop()
 
     def _pop(self) -> None:
-        self._size -= len(self._letters.popleft()[1].letter)
+        self._size -= len(self._messages.popleft()[1].letter)
 
 
 def _ask_nobody(_: Question) -> None:
@@ -251,11 +251,11 @@ class Driver:
 
     def _carry_out(self, steps: Sequence[Step]) -> None:
         """Commit first, then speak: the order on which every promise of a machine rests."""
-        records = [record for step in steps for record in step.remember]
+        records = [record for step in steps for record in step.store]
         if records:
             self._memory.append(records)
         for step in steps:
-            for outgoing in step.say:
+            for outgoing in step.send:
                 self._send(outgoing)
             for question in step.ask:
                 self._on_question(question)

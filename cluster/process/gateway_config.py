@@ -16,14 +16,14 @@ from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, 
 
 __all__ = [
     "TRYING",
-    "DoorConfig",
+    "GatewayConfig",
     "check_page",
     "check_where",
     "host_of",
     "listening",
     "loopback_address",
-    "read_door",
-    "write_door",
+    "read_gateway",
+    "write_gateway",
 ]
 
 TRYING = ("regtest", "signet")
@@ -43,7 +43,7 @@ _ALONE = "without `certificate` and `key` a door listens on loopback alone, behi
 
 
 @dataclass(frozen=True, slots=True)
-class DoorConfig:
+class GatewayConfig:
     """A door for phones.
 
     `address` is how phones reach it (`host:port`), if not where it listens. `page` is where the page is, unless the
@@ -138,7 +138,7 @@ def check_page(url: str) -> str:
     return url
 
 
-def read_door(node: Node) -> DoorConfig:
+def read_gateway(node: Node) -> GatewayConfig:
     """The door that a section describes; ProfileError says which line is wrong."""
     fields = Fields(node, _KEYS)
     served, page = _page(fields)
@@ -147,8 +147,8 @@ def read_door(node: Node) -> DoorConfig:
         address = address and check_where(address)
     except UsageError as wrong:
         raise wrong_at(fields, "address", str(wrong)) from None
-    found = DoorConfig(
-        listen=text_at(fields, "listen", _LISTEN) or DoorConfig().listen,
+    found = GatewayConfig(
+        listen=text_at(fields, "listen", _LISTEN) or GatewayConfig().listen,
         address=address,
         certificate=file_at(fields, "certificate"),
         key=file_at(fields, "key"),
@@ -167,22 +167,22 @@ def read_door(node: Node) -> DoorConfig:
     return found
 
 
-def write_door(door: DoorConfig) -> list[str]:
+def write_gateway(gateway: GatewayConfig) -> list[str]:
     """The lines of the section, as `assent start --phone` leaves them."""
     words = {
-        "listen": door.listen,
-        "address": door.address,
-        "certificate": str(door.certificate or ""),
-        "key": str(door.key or ""),
-        "page": door.page,
+        "listen": gateway.listen,
+        "address": gateway.address,
+        "certificate": str(gateway.certificate or ""),
+        "key": str(gateway.key or ""),
+        "page": gateway.page,
     }
-    lists = {"origins": door.origins, "push_services": door.push_services}
+    lists = {"origins": gateway.origins, "push_services": gateway.push_services}
     return [
         "door:",
         *(f"  {key}: {_text(value)}" for key, value in words.items() if value),
-        *(["  page: true"] if door.serves_page else []),
+        *(["  page: true"] if gateway.serves_page else []),
         *(f"  {key}: {written_list(values)}" for key, values in lists.items() if values),
-        *([] if door.payers is None else [f"  payers: {written_list(door.payers)}"]),
+        *([] if gateway.payers is None else [f"  payers: {written_list(gateway.payers)}"]),
     ]
 
 

@@ -45,7 +45,7 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
     """The node over its records; `rescuers` may bring it a rescue, and nothing else."""
     if party.config.chain:
         raise ConfigError(
-            f"{party.place.config_file}: `chain:` says that this node is online; take it out first"
+            f"{party.datadir.config_file}: `chain:` says that this node is online; take it out first"
         )
     check_backend()
     blind(os.urandom(32))
@@ -55,5 +55,5 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
         memory = Committing(party.store, lambda kinds: None, anchored=anchoring(anchor, node))
         yield Premises(
-            node, vault, judge, archive, _Files(party.place.path), memory.append, partial(os.urandom, 32)
+            node, vault, judge, archive, _Files(party.datadir.path), memory.append, partial(os.urandom, 32)
         )

@@ -17,7 +17,7 @@ from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
 from cluster.process.device_snapshots import NEEDED, put_away
-from cluster.records.journal import PolicyKept, RosterKept, note, read
+from cluster.records.journal import PolicyRecord, RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
@@ -41,9 +41,9 @@ DEVICE_PATIENCE_S = 20.0
 """So long a device's command waits until another has read or written: none stays in while it waits for people."""
 
 
-def public_file(place: DataDir) -> Path:
+def public_file(datadir: DataDir) -> Path:
     """Where the public part is."""
-    return place.path / "public.json"
+    return datadir.path / "public.json"
 
 
 def seal_seed(seed: Seed, passphrase: bytes, cost: KdfCost) -> bytes:
@@ -58,23 +58,25 @@ def seal_seed(seed: Seed, passphrase: bytes, cost: KdfCost) -> bytes:
     )
 
 
-def unseal_seed(place: DataDir, passphrase: bytes) -> Seed:
+def unseal_seed(datadir: DataDir, passphrase: bytes) -> Seed:
     """The seed; WrongPassphrase, or StateError when the file is missing or damaged."""
     try:
-        return Seed(unseal(read_private(place.seed_file), passphrase, purpose=_SEED_PURPOSE))
+        return Seed(unseal(read_private(datadir.seed_file), passphrase, purpose=_SEED_PURPOSE))
     except WrongPassphrase:
-        raise WrongPassphrase(f"wrong passphrase for {place.path}") from None
+        raise WrongPassphrase(f"wrong passphrase for {datadir.path}") from None
     except StateError as error:
-        raise StateError(f"{place.seed_file}: {str(error).removeprefix(f'{place.seed_file}: ')}") from None
+        raise StateError(
+            f"{datadir.seed_file}: {str(error).removeprefix(f'{datadir.seed_file}: ')}"
+        ) from None
     except ValueError as error:
-        raise StateError(f"{place.seed_file}: {error}") from None
+        raise StateError(f"{datadir.seed_file}: {error}") from None
 
 
 @dataclass(slots=True)
 class Party:
     """One party, while its data directory is ours alone; a device's command that waits leaves it to others."""
 
-    place: DataDir
+    datadir: DataDir
     config: Config
     part: PublicPart
     store: Store
@@ -114,7 +116,7 @@ class Party:
         unknown = moved.keys() - {entry.name for entry in entries}
         if unknown:
             raise ConfigError(
-                f"{self.place.config_file}: coordinators: {min(unknown)} is no coordinator of the roster "
+                f"{self.datadir.config_file}: coordinators: {min(unknown)} is no coordinator of the roster "
                 f"({', '.join(entry.name for entry in entries)})"
             )
         return tuple(replace(entry, endpoint=moved.get(entry.name, entry.endpoint)) for entry in entries)
@@ -124,11 +126,11 @@ class Party:
         keys = seed.keys(self.config.network)
         if keys.identity().public != self.part.identity:
             raise StateError(
-                f"{self.place.seed_file}: this seed is not the one of {self.part.name}'s public part"
+                f"{self.datadir.seed_file}: this seed is not the one of {self.part.name}'s public part"
             )
         return keys
 
-    def remember(self, *bodies: Body, wallet_id: bytes = NO_WALLET) -> None:
+    def append_records(self, *bodies: Body, wallet_id: bytes = NO_WALLET) -> None:
         """Write these down, all or none, before it returns."""
         self.append([note(body, wallet_id) for body in bodies])
 
@@ -153,14 +155,16 @@ class Party:
         """Have the directory again; StateError when others do not let go of it, or other records stand there."""
         if self.left is None:
             return
-        self.lock = self.place.lock(DEVICE_PATIENCE_S)
-        self.store = Store.open(self.place.database, known=self.left)
+        self.lock = self.datadir.lock(DEVICE_PATIENCE_S)
+        self.store = Store.open(self.datadir.database, known=self.left)
         try:
             same = self.store.hash_at(self.left.height) == self.left.hash
         except ValueError:
             same = False
         if not same:
-            raise StateError(f"{self.place.database}: other records stand here than when this command began")
+            raise StateError(
+                f"{self.datadir.database}: other records stand here than when this command began"
+            )
         self.left = None
 
     def close(self) -> None:
@@ -171,24 +175,24 @@ class Party:
 
 
 @contextmanager
-def opened(place: DataDir, *roles: str) -> Iterator[Party]:
+def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
     """A party's data directory, locked while the block runs.
 
     Raises:
         ConfigError: it belongs to another role, or to mainnet without leave.
         StateError: it is missing, in use, damaged, or does not fit together.
     """
-    place.open()
-    config = read_config(place)
+    datadir.open()
+    config = read_config(datadir)
     if roles and config.role not in roles:
         raise ConfigError(
-            f"{place.path}: this is a {config.role}'s data directory, and this command is for a {' or '.join(roles)}"
+            f"{datadir.path}: this is a {config.role}'s data directory, and this command is for a {' or '.join(roles)}"
         )
     if config.network == "mainnet" and not config.allow_mainnet:
-        raise ConfigError(f"{place.config_file}: mainnet means real money: set `allow_mainnet: true` first")
-    with place.lock(DEVICE_PATIENCE_S if config.role in NEEDED else 0) as lock:
-        part = read_own_part(place, config)
-        party = Party(place, config, part, Store.open(place.database), lock=lock)
+        raise ConfigError(f"{datadir.config_file}: mainnet means real money: set `allow_mainnet: true` first")
+    with datadir.lock(DEVICE_PATIENCE_S if config.role in NEEDED else 0) as lock:
+        part = read_own_part(datadir, config)
+        party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
         try:
             _find_roster(party)
             yield party
@@ -197,15 +201,15 @@ def opened(place: DataDir, *roles: str) -> Iterator[Party]:
             party.close()
 
 
-def read_own_part(place: DataDir, config: Config) -> PublicPart:
+def read_own_part(datadir: DataDir, config: Config) -> PublicPart:
     """The public part in a data directory; StateError when it is damaged or another's."""
-    path = public_file(place)
+    path = public_file(datadir)
     try:
         part = read_public_part(read_file(path))
     except RosterError as error:
         raise StateError(f"{path}: {error}") from None
     if (part.role, part.name, part.network) != (config.role, config.name, config.network):
-        raise StateError(f"{path}: says role, name or network other than {place.config_file}")
+        raise StateError(f"{path}: says role, name or network other than {datadir.config_file}")
     return part
 
 
@@ -218,13 +222,13 @@ def own_identity_beside(database: Path) -> bytes:
         return b""
 
 
-def policies_in_force(party: Party) -> dict[bytes, PolicyKept]:
+def policies_in_force(party: Party) -> dict[bytes, PolicyRecord]:
     """The newest profile on record, by wallet; under 32 zero bytes the one for all wallets."""
-    found: dict[bytes, PolicyKept] = {}
+    found: dict[bytes, PolicyRecord] = {}
     for record in party.standing:
         if record.kind in {"policy", "policy-lists"}:
             entry = read(record)
-            assert isinstance(entry, PolicyKept)
+            assert isinstance(entry, PolicyRecord)
             found[record.wallet_id or NO_ID] = entry
     return found
 
@@ -235,10 +239,10 @@ def _find_roster(party: Party) -> None:
         return
     try:
         entry = read(kept[-1])
-        assert isinstance(entry, RosterKept)
+        assert isinstance(entry, RosterRecord)
         party.roster_exact = entry.roster
         party.roster = decode(entry.roster, Roster)
         check_roster(party.roster)
         own_entry(party.roster, party.part)
     except (RosterError, ValueError) as error:
-        raise StateError(f"{party.place.database}: the roster on record makes no sense ({error})") from None
+        raise StateError(f"{party.datadir.database}: the roster on record makes no sense ({error})") from None

@@ -20,7 +20,7 @@ from cluster.roster.roster import Roster, digest
 from cluster.transport import CoordinatorEndpoint, CoordinatorLinks
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["RescueLine"]
+__all__ = ["RescueConnection"]
 
 AFTERWARDS_S = 4.0
 """How long it stays once the rescue is signed, so that everyone who said yes hears of it."""
@@ -33,7 +33,7 @@ class _NoMemory:
         del records
 
 
-class RescueLine:
+class RescueConnection:
     """One rescue, and the nodes and people who dial in."""
 
     def __init__(self, roster_exact: bytes, roster: Roster, wallet: Wallet, keys: Keys, listen: str) -> None:
@@ -46,11 +46,11 @@ class RescueLine:
             wallet=wallet,
         )
         self._roster = roster
-        dialling = (*roster.nodes, *roster.people)
+        connecting = (*roster.nodes, *roster.people)
         self._endpoint = CoordinatorEndpoint(
-            listen, keys.transport().secret, {one.transport: one.name for one in dialling}
+            listen, keys.transport().secret, {one.transport: one.name for one in connecting}
         )
-        links = CoordinatorLinks(self._endpoint, {one.identity: one.transport for one in dialling})
+        links = CoordinatorLinks(self._endpoint, {one.identity: one.transport for one in connecting})
         self._driver = Driver(self.machine, _NoMemory(), links)
         self.nodes: dict[bytes, NodeView] = {}
 
@@ -93,9 +93,9 @@ class RescueLine:
         """Tell the asker how it ended; the asker verifies what was signed as a client does."""
         job, view.state = self.machine.job, self.state
         if job is not None and job.parts:
-            view.hear_parts(job.parts)
+            view.receive_parts(job.parts)
         if job is not None and job.final is not None:
-            view.hear_final(job.final)
+            view.receive_final(job.final)
 
     @property
     def state(self) -> str:

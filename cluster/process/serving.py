@@ -23,7 +23,7 @@ from cluster.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
 if TYPE_CHECKING:
-    from cluster.admin.node_handler import Desk
+    from cluster.admin.node_handler import Handler
 
 __all__ = [
     "Ready",
@@ -32,7 +32,7 @@ __all__ = [
     "check_backend",
     "first_of",
     "looking_ahead",
-    "run_until_told",
+    "run_until_stopped",
     "sensible_records",
     "set_quota",
     "transcript_at",
@@ -68,7 +68,7 @@ def check_backend() -> None:
         raise ConfigError(str(missing)) from None
 
 
-def run_until_told(driver: Driver, control: ControlServer, up: Callable[[], None]) -> int:
+def run_until_stopped(driver: Driver, control: ControlServer, up: Callable[[], None]) -> int:
     """Say that everything is up, and go on until a signal: its number, or 0; the owner's commands come by `control`."""
     signal.signal(signal.SIGTERM, driver.on_signal)  # it may come as soon as `up` has spoken
     with closing(control):
@@ -82,7 +82,7 @@ def run_until_told(driver: Driver, control: ControlServer, up: Callable[[], None
 
 def answers(
     driver: Driver,
-    desk: Desk,
+    handler: Handler,
     links: Callable[[], dict[str, object]],
     others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
 ) -> Callable[[Mapping[str, object]], Reply]:
@@ -92,7 +92,7 @@ def answers(
         other = others.get(str(request.get("do")))
         if other is not None:
             return other(request)
-        reply, step = desk.handle(request, system_clock(), os.urandom(32))
+        reply, step = handler.handle(request, system_clock(), os.urandom(32))
         if step is not None:
             done = step
             driver.do(lambda now, entropy: done)
@@ -107,13 +107,13 @@ def sensible_records(party: Party) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        raise StateError(f"{party.place.database}: a record makes no sense ({error})") from None
+        raise StateError(f"{party.datadir.database}: a record makes no sense ({error})") from None
 
 
-def set_quota(shelf: HasQuota, party: Party) -> None:
+def set_quota(request_store: HasQuota, party: Party) -> None:
     """What its owner lets one client have open, if that is said."""
     if party.config.open_requests:
-        shelf.quota = replace(shelf.quota, open=party.config.open_requests)
+        request_store.quota = replace(request_store.quota, open=party.config.open_requests)
 
 
 def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:

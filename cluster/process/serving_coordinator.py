@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from cluster.admin.evidence import EvidenceDesk, Held
+from cluster.admin.evidence import EvidenceHandler, Held
 from cluster.coordinator.plans import Stage
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
-from cluster.messages.kinds import NO_ID, SignedLetter
+from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.process.committing import Committing
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver, system_clock
@@ -25,7 +25,7 @@ from cluster.process.serving import (
     answers,
     first_of,
     looking_ahead,
-    run_until_told,
+    run_until_stopped,
     sensible_records,
     set_quota,
     transcript_at,
@@ -55,7 +55,7 @@ class PhoneLinks(Links, Protocol):
 
     where: str
 
-    def show(self, letters_for: Callable[[bytes], Sequence[SignedLetter]]) -> None:
+    def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
         """Give each phone copies of what others said."""
 
     def facts(self) -> dict[str, object]:
@@ -83,7 +83,7 @@ def serve_coordinator(
 
     With a `transcript` every letter it hears and says is appended to that file. `beside` opens what it has beside it.
     """
-    from cluster.admin.coordinator_handler import CoordinatorDesk
+    from cluster.admin.coordinator_handler import CoordinatorHandler
 
     roster = party.need_roster()
     entry = roster.coordinator(party.part.identity)
@@ -93,7 +93,7 @@ def serve_coordinator(
         archive = stack.enter_context(closing(Archive(party.store)))
         coordinator = _coordinator(party, keys, archive)
         set_quota(coordinator.signing.jobs, party)
-        desk = CoordinatorDesk(coordinator, entry.identity, party.roster_exact)
+        the_handler = CoordinatorHandler(coordinator, entry.identity, party.roster_exact)
         endpoint = CoordinatorEndpoint(
             party.config.bind or listening_at(entry.endpoint),
             keys.transport().secret,
@@ -105,9 +105,9 @@ def serve_coordinator(
             endpoint, {identity: peer.transport for identity, peer in peers.items()}
         )
         more = None if beside is None else stack.enter_context(beside())
-        door = None if more is None else more.phones
-        if door is not None:
-            links = BothLinks(door, links)
+        gateway = None if more is None else more.phones
+        if gateway is not None:
+            links = BothLinks(gateway, links)
         memory = Committing(party.store, on_record)
         driver = Driver(
             coordinator,
@@ -126,13 +126,15 @@ def serve_coordinator(
         def counters() -> dict[str, object]:
             counted = endpoint.counters
             traffic = {name: getattr(counted, name) for name in counted.__slots__}
-            return {"traffic": traffic, **({} if door is None else {"door": door.facts()})}
+            return {"traffic": traffic, **({} if gateway is None else {"door": gateway.facts()})}
 
         others = {"evidence": _evidence_of_coordinator(party, coordinator).handle}
-        handler = answers(driver, desk, counters, others)
-        where = (endpoint.address, *(() if door is None else (door.where,)))
+        handler = answers(driver, the_handler, counters, others)
+        where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
         up = Ready("coordinator", party.config.name, roster.network, where)
-        return run_until_told(driver, ControlServer(party.place.control_socket, handler), lambda: ready(up))
+        return run_until_stopped(
+            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(up)
+        )
 
 
 def _ringing(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
@@ -172,7 +174,7 @@ def _stop(what: str) -> None:
     raise StateError(what)
 
 
-def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceDesk:
+def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceHandler:
     """What a coordinator can prove, with the wallets that it has."""
 
     def held(wallet_id: bytes) -> Held | None:
@@ -185,4 +187,4 @@ def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> Evidence
                 return Held(wallet, backup)
         return None
 
-    return EvidenceDesk(lambda: party.records, party.need_roster(), held)
+    return EvidenceHandler(lambda: party.records, party.need_roster(), held)

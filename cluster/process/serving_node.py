@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.admin.evidence import EvidenceDesk, Held
+from cluster.admin.evidence import EvidenceHandler, Held
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Now, Question, Step
 from cluster.messages.kinds import NO_ID
@@ -25,7 +25,7 @@ from cluster.process.serving import (
     answers,
     first_of,
     looking_ahead,
-    run_until_told,
+    run_until_stopped,
     sensible_records,
     set_quota,
     transcript_at,
@@ -49,9 +49,9 @@ if TYPE_CHECKING:  # no process loads the machine of another role, or what it ma
     from cluster.node.node import Node
     from cluster.node.vault import Vault
     from cluster.process.chain_watch import ChainWatch
-    from cluster.records.past import Chain
+    from cluster.records.past import RecordLog
 
-    JudgeOf = Callable[[Roster, bytes, Chain], Judge]
+    JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
 
 __all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
 
@@ -59,7 +59,7 @@ NOBODY: Mapping[bytes, str] = {}
 """No member of the roster gathers a rescue."""
 
 
-def policy_judge(roster: Roster, me: bytes, chain: Chain) -> PolicyJudge:
+def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
     """The judge of a real node: by the profile on record."""
     from cluster.judge.policy_judge import PolicyJudge
 
@@ -85,7 +85,7 @@ def serve_node(
     `rescuers` are members of the roster (identity keys) who gather a rescue, and where each listens.
     `judge_of` makes the judge of the node with this identity key; a test may give another.
     """
-    from cluster.admin.node_handler import NodeDesk
+    from cluster.admin.node_handler import NodeHandler
     from cluster.process.lending import lending, terminals
 
     blind(os.urandom(32))
@@ -97,8 +97,8 @@ def serve_node(
         node = node_of(party, keys, judge, rescuers, anchor, archive)
         set_quota(node.signing.tickets, party)
         sessions = terminals(party, keys)
-        desk = NodeDesk(node, party.roster_exact, judge, lambda: party.records, sessions)
-        endpoints = _dialled(party, rescuers, keys, stack)
+        the_handler = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)
+        endpoints = _connected(party, rescuers, keys, stack)
         links = NodeLinks(endpoints)
         mirror = begin_mirror(party, keys, stack, on_store)
         memory = Committing(party.store, on_record, mirror, anchoring(anchor, node))
@@ -134,10 +134,12 @@ def serve_node(
             return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
 
         others = {"evidence": _evidence_of_node(party, node).handle, **lending(sessions)}
-        handler = answers(driver, desk, connections, others)
+        handler = answers(driver, the_handler, connections, others)
         where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
         up = Ready("node", party.config.name, roster.network, where, bool(policies_in_force(party)))
-        return run_until_told(driver, ControlServer(party.place.control_socket, handler), lambda: ready(up))
+        return run_until_stopped(
+            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(up)
+        )
 
 
 def _looking_around(
@@ -153,7 +155,7 @@ def _looking_around(
             do(node.copied)
         news = None if chain is None else chain.news()
         if news is not None:
-            do(partial(node.hear_chain, news))
+            do(partial(node.receive_chain, news))
 
     return look
 
@@ -199,7 +201,7 @@ def node_of(
         )
 
 
-def _dialled(
+def _connected(
     party: Party, rescuers: Mapping[bytes, str], keys: Keys, stack: ExitStack
 ) -> dict[bytes, NodeEndpoint]:
     """A line to each coordinator of the roster and to each rescuer, by its identity key; the stack hangs up on all."""
@@ -213,7 +215,7 @@ def _dialled(
     return endpoints
 
 
-def _evidence_of_node(party: Party, node: Node) -> EvidenceDesk:
+def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
     """What a node can prove, with the wallets that it has."""
 
     def held(wallet_id: bytes) -> Held | None:
@@ -225,7 +227,7 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceDesk:
                 return Held(wallet, backup)
         return None
 
-    return EvidenceDesk(lambda: party.records, party.need_roster(), held)
+    return EvidenceHandler(lambda: party.records, party.need_roster(), held)
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:

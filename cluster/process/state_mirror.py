@@ -13,7 +13,7 @@ from cluster.keys.seed import Keys
 from cluster.process.party import Party
 from cluster.settings.brought import unwrapped
 from cluster.state_store import DirectoryStore, StateStore
-from cluster.state_store.config import DirectoryPlace, StorePlace, VssPlace, address_of
+from cluster.state_store.config import DirectoryLocation, StorePlace, VssLocation, address_of
 from cluster.state_store.mark_file import MarkFile
 from cluster.state_store.mirror import Mirror, NoMirror
 from cluster.state_store.sealing import Sealer, default_store_id
@@ -39,13 +39,13 @@ def sealer_of(place: StorePlace, keys: Keys) -> Sealer:
 
 def where_of(place: StorePlace) -> str:
     """Where the store is, for people."""
-    return str(place.path) if isinstance(place, DirectoryPlace) else place.url
+    return str(place.path) if isinstance(place, DirectoryLocation) else place.url
 
 
 def open_store(place: StorePlace, keys: Keys) -> StateStore:
     """A line to the store; ConfigError where what is needed for it is not installed or not there."""
     store_id = sealer_of(place, keys).store_id
-    if isinstance(place, DirectoryPlace):
+    if isinstance(place, DirectoryLocation):
         return DirectoryStore(place.path, store_id)
     try:
         from cluster.state_store.vss import VssStore, bearer_login, signature_login
@@ -53,9 +53,9 @@ def open_store(place: StorePlace, keys: Keys) -> StateStore:
         raise ConfigError(
             "`kind: vss` needs the package protobuf, which is not installed: install assent[vss]"
         ) from None
-    from cluster.state_store.http_connection import HttpLine
+    from cluster.state_store.http_connection import HttpConnection
 
-    line = HttpLine(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
+    line = HttpConnection(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
     if place.token_file is not None:
         token = _token_of(place.token_file)
         token()
@@ -66,7 +66,7 @@ def open_store(place: StorePlace, keys: Keys) -> StateStore:
 
 def marks_of(party: Party, place: StorePlace, keys: Keys) -> MarkFile:
     """Where it is noted how far this store has confirmed."""
-    return MarkFile(party.place.path, sealer_of(place, keys).owner_tag)
+    return MarkFile(party.datadir.path, sealer_of(place, keys).owner_tag)
 
 
 def writer_of(party: Party, place: StorePlace, keys: Keys) -> Writer:
@@ -85,7 +85,7 @@ def begin_mirror(
     place = party.config.state_store
     if place is None:
         return NoMirror()
-    if isinstance(place, VssPlace):
+    if isinstance(place, VssLocation):
         # What is missing on this machine is found now, and not by the thread.
         open_store(place, keys).close()
     mirror = Mirror(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.messages.kinds import Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.kinds import Bytes32, Code, Count, Millis, SignedMessage
 from cluster.messages.policies import ProfileText
 from cluster.records.log import Body
 
@@ -40,13 +40,13 @@ class ChangeDelayed(Body, frozen=True):
     sure: bool
 
 
-class ConsentKept(Body, frozen=True):
+class ConsentRecord(Body, frozen=True):
     """Somebody agreed to a change of this node's, or cancelled it; their letter proves it."""
 
     change_id: Bytes32
     who: Bytes32
     yes: bool
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class ChangeEnded(Body, frozen=True):
@@ -60,7 +60,7 @@ class ChangeEnded(Body, frozen=True):
 class ChangeHeard(Body, frozen=True):
     """Another node announced a change of its policy, in the letter that it signed."""
 
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class ChangeAnswered(Body, frozen=True):

@@ -6,19 +6,19 @@ from cluster.messages.kinds import Bytes16, Millis
 from cluster.records.log import Body
 
 
-class BootKept(Body, frozen=True):
+class BootRecord(Body, frozen=True):
     """The machine started: its boot id."""
 
     boot_id: Bytes16
 
 
-class ClockKept(Body, frozen=True):
+class ClockRecord(Body, frozen=True):
     """The time that budgets go by, in ms, so that a restart knows where it stood."""
 
     policy_ms: Millis
 
 
-class HourKept(Body, frozen=True):
+class HourRecord(Body, frozen=True):
     """Peers or the owner confirmed the hour, and it is another than the policy's time, or was never confirmed before.
 
     The fields are those of `policy.budget.clock.Hour`.
@@ -40,7 +40,7 @@ class SpendsMoved(Body, frozen=True):
     by_ms: Millis | None
 
 
-class RecoveredKept(Body, frozen=True):
+class RecoveredRecord(Body, frozen=True):
     """This node was rebuilt from words and recovery data: its budgets start exhausted at this time.
 
     Written once more, `confirmed`, when the time is confirmed for the first time after: the machine may have been

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.messages.kinds import Bytes32, Millis, SignedLetter
+from cluster.messages.kinds import Bytes32, Millis, SignedMessage
 from cluster.records.log import Body
 
 
@@ -20,7 +20,7 @@ class FreezeHeard(Body, frozen=True):
     `sure` says that peers vouched for the clock then.
     """
 
-    word: SignedLetter
+    word: SignedMessage
     freeze_id: Bytes32
     issuer: Bytes32
     heard_ms: Millis

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from cluster.messages.kinds import MAX_NODES, Bytes32, Code, Count, Millis, SignedLetter
+from cluster.messages.kinds import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
 from cluster.records.log import Body
 
 
@@ -17,7 +17,7 @@ class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     lineage: Count
     height: Millis
     deeds: Millis
-    letter: SignedLetter
+    letter: SignedMessage
 
 
 class PeerHeads(Body, frozen=True):
@@ -32,8 +32,8 @@ class PeerDoubted(Body, frozen=True):
     node: Bytes32
     code: Code
     lineage: Count
-    newer: SignedLetter
-    older: SignedLetter
+    newer: SignedMessage
+    older: SignedMessage
 
 
 class PeerTrusted(Body, frozen=True):
@@ -42,7 +42,7 @@ class PeerTrusted(Body, frozen=True):
     node: Bytes32
 
 
-class QuarantineKept(Body, frozen=True):
+class QuarantineRecord(Body, frozen=True):
     """This chain lost records: it ends at `height`, and was at `seen_height`, as `by` knows (zeros: the anchor).
 
     `letter` is this node's own statement of that, where a peer had it.
@@ -53,10 +53,10 @@ class QuarantineKept(Body, frozen=True):
     seen_lineage: Count
     seen_height: Millis
     by: Bytes32
-    letter: SignedLetter | None
+    letter: SignedMessage | None
 
 
-class LineageKept(Body, frozen=True):
+class LineageRecord(Body, frozen=True):
     """From here on the chain is another lineage: what was lost is accepted, by the owner or by a recovery."""
 
     lineage: Count

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.messages.kinds import Bytes32, SignedLetter, SignerPart
+from cluster.messages.kinds import Bytes32, SignedMessage, SignerPart
 from cluster.records.log import Body
 
 
-class SessionKept(Body, frozen=True):
+class SessionRecord(Body, frozen=True):
     """A node signed in a session that outsiders end: everybody's nonces, and its own psigs."""
 
     request_id: Bytes32
@@ -19,4 +19,4 @@ class WalletHeld(Body, frozen=True):
 
     charter: bytes
     recovery_data: bytes
-    request: tuple[SignedLetter, ...]
+    request: tuple[SignedMessage, ...]

@@ -20,7 +20,7 @@ from cluster.messages.kinds import (
     Count,
     Millis,
     Psig,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
     TaskSignatures,
 )
@@ -32,20 +32,27 @@ from cluster.records.changes import (
     ChangeHeard,
     ChangeListsProposed,
     ChangeProposed,
-    ConsentKept,
+    ConsentRecord,
     Payees,
 )
-from cluster.records.clocks import BootKept, ClockKept, HourKept, RecoveredKept, SpendsMoved
+from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeIssued, FreezeMoved
-from cluster.records.heads import LineageKept, PeerDoubted, PeerHeads, PeerTrusted, QuarantineKept
-from cluster.records.held import SessionKept, WalletHeld
+from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTrusted, QuarantineRecord
+from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
-from cluster.records.offline import KeygenDealt, OfflineHeard, PoolDrawn, PoolKept, PoolMoved, VisitKept
-from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowListsKept, ShadowSaid
-from cluster.records.snapshots import SnapshotKept
-from cluster.records.sources import ChainFactsKept, ChainSeen, SpentUnheard
-from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.records.offline import (
+    KeygenDealt,
+    OfflineHeard,
+    OfflineRunRecord,
+    PoolDrawn,
+    PoolMoved,
+    PoolRecord,
+)
+from cluster.records.shadows import ShadowEnded, ShadowListsRecord, ShadowRecord, ShadowSaid
+from cluster.records.snapshots import SnapshotRecord
+from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
+from cluster.records.swaps import SwapLocked, SwapRecord
 
 Sats = Annotated[int, Meta(ge=0, le=2**53)]
 Text = Annotated[str, Meta(max_length=500)]
@@ -53,13 +60,13 @@ Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 """An outpoint: txid in internal order, and output index."""
 
 
-class RosterKept(Body, frozen=True):
+class RosterRecord(Body, frozen=True):
     """The owner compared the roster's words and accepted it; `network` is repeated for the eye."""
 
     roster: bytes
 
 
-class PolicyKept(Body, frozen=True):
+class PolicyRecord(Body, frozen=True):
     """The profile in force from here on, as the text the owner wrote, with the text of the one that it extends.
 
     Versions count from 1, for each wallet id; `previous` is the digest that held before (zeros: none), `policy_ms`
@@ -75,7 +82,7 @@ class PolicyKept(Body, frozen=True):
     listed: tuple[tuple[bytes, Millis], ...]
 
 
-class PolicyListsKept(PolicyKept, frozen=True):
+class PolicyListsRecord(PolicyRecord, frozen=True):
     """A profile in force that names files of payees: with their content, each digest and the packed list.
 
     There may be very many, so `listed` is empty: of all listed scripts in order `places` says by two bytes each which
@@ -87,10 +94,10 @@ class PolicyListsKept(PolicyKept, frozen=True):
     places: bytes
 
 
-class CharterKept(Body, frozen=True):
+class CharterRecord(Body, frozen=True):
     """A client proposed a wallet; the letter is kept as proof of who did."""
 
-    request: SignedLetter
+    request: SignedMessage
     charter: bytes
 
 
@@ -106,7 +113,7 @@ class KeygenStarted(Body, frozen=True):
 
     charter_digest: Bytes32
     session_id: Bytes32
-    consents: tuple[SignedLetter, ...]
+    consents: tuple[SignedMessage, ...]
     messages: tuple[bytes, ...]
 
 
@@ -127,7 +134,7 @@ class KeygenFailed(Body, frozen=True):
     code: Code
 
 
-class WalletKept(Body, frozen=True):
+class WalletRecord(Body, frozen=True):
     """A wallet's key exists: its charter, and the recovery data (sealed in a node, plain in a coordinator)."""
 
     charter: bytes
@@ -152,19 +159,19 @@ class WalletComplete(Body, frozen=True):
     acks: tuple[Ack, ...]
 
 
-class AddressKept(Body, frozen=True):
+class AddressRecord(Body, frozen=True):
     """A client handed out a receiving address: its index, so that the next one is another."""
 
     index: Count
 
 
-class RequestKept(Body, frozen=True):
+class RequestRecord(Body, frozen=True):
     """A client's request, as it was signed; in a node this comes with its judgement in the same step."""
 
-    request: SignedLetter
+    request: SignedMessage
 
 
-class JudgedKept(Body, frozen=True):
+class JudgedRecord(Body, frozen=True):
     """The node's judgement of a request, under one policy."""
 
     request_id: Bytes32
@@ -174,7 +181,7 @@ class JudgedKept(Body, frozen=True):
     policy_digest: Bytes32
 
 
-class AnswerKept(Body, frozen=True):
+class AnswerRecord(Body, frozen=True):
     """The owner's answer to a request. Whoever asks again, a no holds for the spend and a yes for the same PSBT.
 
     `policy_ms` is when, by the policy clock; `matched` says that it came with the number the asking device shows.
@@ -187,42 +194,42 @@ class AnswerKept(Body, frozen=True):
     matched: bool
 
 
-class UnlockedAnswerKept(AnswerKept, frozen=True):
+class UnlockedAnswerRecord(AnswerRecord, frozen=True):
     """The owner's yes from an unlocked terminal: it counts only where a tier takes one without the passphrase."""
 
 
-class PersonSaidKept(Body, frozen=True):
+class PersonSaidRecord(Body, frozen=True):
     """What a person signed about a spend, as they signed it; in a node, also for when the policy's clock counts it."""
 
-    word: SignedLetter
+    word: SignedMessage
     policy_ms: Millis
 
 
-class WaitKept(Body, frozen=True):
+class WaitRecord(Body, frozen=True):
     """The policy let a PSBT of this spend wait for the first time: since when, by the policy clock."""
 
     spend_id: Bytes32
     since_ms: Millis
 
 
-class NoticeKept(Body, frozen=True):
+class NoticeRecord(Body, frozen=True):
     """Something that the policy wants the owner told of a request."""
 
     request_id: Bytes32
     text: Text
 
 
-class FrozenKept(Body, frozen=True):
+class FrozenRecord(Body, frozen=True):
     """The wallet is frozen at this node from here on: why."""
 
     why: Text
 
 
-class ThawedKept(Body, frozen=True):
+class ThawedRecord(Body, frozen=True):
     """The owner lets the wallet spend again at this node."""
 
 
-class GrantKept(Body, frozen=True):
+class GrantRecord(Body, frozen=True):
     """The owner granted something: the exact bytes of it, and the signature of this node's own identity key."""
 
     grant: bytes
@@ -235,7 +242,7 @@ class GrantRevoked(Body, frozen=True):
     grant_id: Bytes32
 
 
-class SignedKept(Body, frozen=True):
+class SignedRecord(Body, frozen=True):
     """Partial signatures that may leave: the session, the nonces they used up, and when the budget counts them.
 
     What the budget and the wallet count stands here too (`leaving_sats` of these coins, the first index beyond the
@@ -262,7 +269,7 @@ class SignedKept(Body, frozen=True):
     next_change: Count
 
 
-class FinalKept(Body, frozen=True):
+class FinalRecord(Body, frozen=True):
     """The request ended in this verified transaction; the first index beyond the addresses that it uses."""
 
     request_id: Bytes32
@@ -273,29 +280,29 @@ class FinalKept(Body, frozen=True):
     next_change: Count
 
 
-class CosigningKept(Body, frozen=True):
+class CosigningRecord(Body, frozen=True):
     """All nodes of a quorum signed; an outsider is to sign last: everybody's part, as it stands."""
 
     request_id: Bytes32
     parts: tuple[SignerPart, ...]
 
 
-class ClosedKept(Body, frozen=True):
+class ClosedRecord(Body, frozen=True):
     """The request ended without a signature of this node: why."""
 
     request_id: Bytes32
     code: Code
 
 
-class ComplaintKept(Body, frozen=True):
+class ComplaintRecord(Body, frozen=True):
     """Somebody sent what they should not have: who, a code, and the letter where it proves something."""
 
     about: Bytes32
     code: Code
-    evidence: tuple[SignedLetter, ...]
+    evidence: tuple[SignedMessage, ...]
 
 
-class UsedKept(Body, frozen=True):
+class UsedRecord(Body, frozen=True):
     """The owner vouches that a wallet's addresses below these indexes are used (at a recovery)."""
 
     next_receive: Count
@@ -303,77 +310,77 @@ class UsedKept(Body, frozen=True):
 
 
 KINDS: dict[str, type[Body]] = {
-    "roster": RosterKept,
-    "policy": PolicyKept,
-    "policy-lists": PolicyListsKept,
+    "roster": RosterRecord,
+    "policy": PolicyRecord,
+    "policy-lists": PolicyListsRecord,
     "change-proposed": ChangeProposed,
     "change-lists": ChangeListsProposed,
     "change-delayed": ChangeDelayed,
-    "consent": ConsentKept,
+    "consent": ConsentRecord,
     "change-ended": ChangeEnded,
     "change-heard": ChangeHeard,
     "change-answered": ChangeAnswered,
-    "boot": BootKept,
-    "clock": ClockKept,
-    "hour": HourKept,
-    "charter": CharterKept,
+    "boot": BootRecord,
+    "clock": ClockRecord,
+    "hour": HourRecord,
+    "charter": CharterRecord,
     "charter-answer": CharterAnswered,
     "keygen-started": KeygenStarted,
     "keygen-second": KeygenSecond,
     "keygen-failed": KeygenFailed,
-    "wallet": WalletKept,
+    "wallet": WalletRecord,
     "wallet-born": WalletBorn,
     "copy-confirmed": CopyConfirmed,
     "wallet-complete": WalletComplete,
-    "address": AddressKept,
-    "request": RequestKept,
-    "judged": JudgedKept,
-    "answer": AnswerKept,
-    "unlocked-answer": UnlockedAnswerKept,
-    "person-said": PersonSaidKept,
-    "wait": WaitKept,
-    "notice": NoticeKept,
-    "frozen": FrozenKept,
-    "thawed": ThawedKept,
+    "address": AddressRecord,
+    "request": RequestRecord,
+    "judged": JudgedRecord,
+    "answer": AnswerRecord,
+    "unlocked-answer": UnlockedAnswerRecord,
+    "person-said": PersonSaidRecord,
+    "wait": WaitRecord,
+    "notice": NoticeRecord,
+    "frozen": FrozenRecord,
+    "thawed": ThawedRecord,
     "drill-signed": DrillSigned,
     "drill-passed": DrillPassed,
     "freeze-issued": FreezeIssued,
     "freeze-heard": FreezeHeard,
     "freeze-delayed": FreezeDelayed,
     "freeze-moved": FreezeMoved,
-    "shadow": ShadowKept,
-    "shadow-lists": ShadowListsKept,
+    "shadow": ShadowRecord,
+    "shadow-lists": ShadowListsRecord,
     "shadow-ended": ShadowEnded,
     "shadow-said": ShadowSaid,
-    "grant": GrantKept,
+    "grant": GrantRecord,
     "grant-revoked": GrantRevoked,
-    "signed": SignedKept,
+    "signed": SignedRecord,
     "spends-moved": SpendsMoved,
-    "cosigning": CosigningKept,
-    "final": FinalKept,
-    "closed": ClosedKept,
-    "complaint": ComplaintKept,
-    "used": UsedKept,
-    "session": SessionKept,
+    "cosigning": CosigningRecord,
+    "final": FinalRecord,
+    "closed": ClosedRecord,
+    "complaint": ComplaintRecord,
+    "used": UsedRecord,
+    "session": SessionRecord,
     "wallet-held": WalletHeld,
-    "recovered": RecoveredKept,
+    "recovered": RecoveredRecord,
     "peer-head": PeerHeads,
     "peer-doubted": PeerDoubted,
     "peer-trusted": PeerTrusted,
-    "quarantine": QuarantineKept,
-    "lineage": LineageKept,
+    "quarantine": QuarantineRecord,
+    "lineage": LineageRecord,
     "chain-seen": ChainSeen,
-    "chain-facts": ChainFactsKept,
+    "chain-facts": ChainFactsRecord,
     "spent-unheard": SpentUnheard,
-    "swap": SwapKept,
+    "swap": SwapRecord,
     "swap-locked": SwapLocked,
-    "visit": VisitKept,
+    "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,
     "offline-heard": OfflineHeard,
-    "pool": PoolKept,
+    "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
-    "snapshot": SnapshotKept,
+    "snapshot": SnapshotRecord,
 }
 """The name under which each kind of body is stored."""
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from cluster.records.journal import read
 from cluster.records.log import Head, Record
 from cluster.records.past import Placed, marks_of
-from cluster.records.snapshots import SnapshotKept, unpacked
+from cluster.records.snapshots import SnapshotRecord, unpacked
 
 
 class Listed:
@@ -26,7 +26,7 @@ class Listed:
         heights: list[int] = []
         if self._snapshot >= 0:
             newest = read(self._records[self._snapshot])
-            assert isinstance(newest, SnapshotKept)
+            assert isinstance(newest, SnapshotRecord)
             heights = list(unpacked(newest.standing))
         for height in (*heights, *range(max(0, self._snapshot), len(self._records))):
             yield self._records[height], self._heads[height + 1]

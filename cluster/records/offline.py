@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.messages.kinds import Bytes32, Count, SignedLetter
+from cluster.messages.kinds import Bytes32, Count, SignedMessage
 from cluster.records.log import Body
 
 
-class VisitKept(Body, frozen=True):
+class OfflineRunRecord(Body, frozen=True):
     """An offline node took a bundle that says it was made at this time, about this request (zeros: none)."""
 
     request_id: Bytes32
@@ -31,10 +31,10 @@ class OfflineHeard(Body, frozen=True):
     node: Bytes32
 
 
-class PoolKept(Body, frozen=True):
+class PoolRecord(Body, frozen=True):
     """A coordinator has this Pool, in the place of its maker's older one for the wallet."""
 
-    pool: SignedLetter
+    pool: SignedMessage
 
 
 class PoolDrawn(Body, frozen=True):

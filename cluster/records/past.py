@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Protocol
 
-from cluster.messages.codec import BadLetter, header_of
+from cluster.messages.codec import BadMessage, header_of
 from cluster.records.journal import (
-    AnswerKept,
-    ClosedKept,
-    CosigningKept,
-    FinalKept,
-    JudgedKept,
-    RequestKept,
-    SignedKept,
+    AnswerRecord,
+    ClosedRecord,
+    CosigningRecord,
+    FinalRecord,
+    JudgedRecord,
+    RequestRecord,
+    SignedRecord,
     read,
 )
 from cluster.records.log import Body, Head, Record
-from cluster.records.swaps import SwapKept, SwapLocked
+from cluster.records.swaps import SwapLocked, SwapRecord
 from curve import tagged_hash
 
 _BYTES = 16
@@ -29,7 +29,7 @@ Placed = tuple[Record, Head]
 """A record, and where the chain stands with it."""
 
 
-class Chain(Protocol):
+class RecordLog(Protocol):
     """The records of a machine: what a start reads of them, and the way to all others."""
 
     def standing(self) -> Iterator[Placed]:
@@ -86,24 +86,24 @@ def marks_of(record: Record) -> tuple[bytes, ...]:
     """Under which marks a record is found; none for one that is never looked for, or makes no sense."""
     try:
         return tuple(_marks(read(record), record.wallet_id))
-    except (ValueError, BadLetter):
+    except (ValueError, BadMessage):
         return ()  # its reader says so, and where it stands
 
 
 def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
     match entry:
-        case RequestKept(request=request):
+        case RequestRecord(request=request):
             yield request_mark(header_of(request.letter).request_id)
-        case JudgedKept():
+        case JudgedRecord():
             yield request_mark(entry.request_id)
             yield spend_mark(entry.spend_id)
-        case AnswerKept() | FinalKept() | ClosedKept() | CosigningKept():
+        case AnswerRecord() | FinalRecord() | ClosedRecord() | CosigningRecord():
             yield request_mark(entry.request_id)
-        case SignedKept():
+        case SignedRecord():
             yield request_mark(entry.request_id)
             yield from {coin_mark(wallet_id, txid, vout) for txid, vout in entry.outpoints}
             yield from {payee_mark(wallet_id, script) for script, _ in entry.payments}
-        case SwapKept():
+        case SwapRecord():
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
         case SwapLocked():
             yield invoice_mark(entry.payment_hash)

@@ -20,14 +20,14 @@ Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 """An outpoint: txid in internal order, and output index."""
 
 
-class ShadowKept(Body, frozen=True):
+class ShadowRecord(Body, frozen=True):
     """The owner put a draft in the shadow of the policy: its text, and the text of the profile that it extends."""
 
     text: str
     base: str
 
 
-class ShadowListsKept(ShadowKept, frozen=True):
+class ShadowListsRecord(ShadowRecord, frozen=True):
     """The same of a draft that names files of payees, with their content."""
 
     payees: Payees

@@ -16,7 +16,7 @@ EVERY = 4_000
 """After how many records there is another snapshot, unless more than that still stand: then after as many."""
 
 
-class SnapshotKept(Body, frozen=True):
+class SnapshotRecord(Body, frozen=True):
     """The records that a start reads, and sums over those that it does not.
 
     `standing` are their heights (`packed`), `digest` is over their hashes. `deeds` is what the chain counts for other

@@ -22,7 +22,7 @@ class ChainSeen(Body, frozen=True):
     fault: Annotated[str, Meta(max_length=64)]
 
 
-class ChainFactsKept(Body, frozen=True):
+class ChainFactsRecord(Body, frozen=True):
     """By which facts of the chain a request was judged, and who told them.
 
     `coins` has the height and time of the block of each coin that it spends, in order; None where none was known.

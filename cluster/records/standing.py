@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from cluster.records.journal import AddressKept, FinalKept, RequestKept, SignedKept, UsedKept, read
+from cluster.records.journal import AddressRecord, FinalRecord, RequestRecord, SignedRecord, UsedRecord, read
 from cluster.records.log import Body, Head, Record
 from cluster.records.past import Placed
-from cluster.records.snapshots import SnapshotKept, digest_of, packed
+from cluster.records.snapshots import SnapshotRecord, digest_of, packed
 
 NONE_ENDED: Mapping[str, int] = {}
 """For a machine that counts no requests."""
@@ -28,7 +28,7 @@ def snapshot_of(
     deeds: int = 0,
     ended: Mapping[str, int] = NONE_ENDED,
     booked: Mapping[bytes, int] = NOTHING_BOOKED,
-) -> SnapshotKept:
+) -> SnapshotRecord:
     """The snapshot that follows a head, where `placed` is what a start reads now.
 
     ValueError where they do not end at that head: then records would be lost.
@@ -47,7 +47,7 @@ def snapshot_of(
         raise ValueError("a snapshot follows the last record of a chain")
     digest = digest_of(hashes[height] for height in heights)
     counts, since = tuple(sorted(ended.items())), tuple(sorted(booked.items()))
-    return SnapshotKept(at_ms, packed(heights), digest, deeds, counts, since)
+    return SnapshotRecord(at_ms, packed(heights), digest, deeds, counts, since)
 
 
 def standing(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
@@ -61,17 +61,17 @@ def standing(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
     for height, record in placed:
         entry = read(record)
         match entry:
-            case SignedKept() | FinalKept() | UsedKept():
+            case SignedRecord() | FinalRecord() | UsedRecord():
                 used.setdefault(record.wallet_id, _Used()).add(
                     height, entry.next_receive, entry.next_change, 0
                 )
-            case AddressKept(index=index):
+            case AddressRecord(index=index):
                 used.setdefault(record.wallet_id, _Used()).add(height, 0, 0, index + 1)
             case _:
                 pass
         if needs(entry, record.wallet_id):
             found.add(height)
-            if isinstance(entry, RequestKept) and record.wallet_id in used:
+            if isinstance(entry, RequestRecord) and record.wallet_id in used:
                 found |= used[record.wallet_id].heights
     return sorted(found.union(*(one.heights for one in used.values())))
 

@@ -7,7 +7,7 @@ from cluster.messages.types import Bytes32, Millis
 from cluster.records.log import Body
 
 
-class SwapKept(Body, frozen=True):
+class SwapRecord(Body, frozen=True):
     """The terms of a swap that this node approved, saw signed, or found in a backup."""
 
     payment_hash: Bytes32

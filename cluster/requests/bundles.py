@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.messages.codec import BadLetter, Letter, open_inner
-from cluster.messages.kinds import Header, Kind, SignedLetter
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import Header, Kind, SignedMessage
 from cluster.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
 from cluster.messages.statements import read_statement
 from cluster.requests.approvals import check_cluster, check_peer
@@ -35,60 +35,60 @@ def most_quorums(inputs: int) -> int:
 
 
 def read_bundle(
-    signed: SignedLetter, roster: Roster, node: bytes | None
-) -> tuple[Header, Bundle, list[Letter]]:
-    """A bundle of this cluster for this node (None: any), and the letters in it; BadLetter for anything else."""
-    letter = open_inner(signed, Kind.BUNDLE)
-    header, body = letter.header, letter.body
+    signed: SignedMessage, roster: Roster, node: bytes | None
+) -> tuple[Header, Bundle, list[Message]]:
+    """A bundle of this cluster for this node (None: any), and the letters in it; BadMessage for anything else."""
+    message = open_inner(signed, Kind.BUNDLE)
+    header, body = message.header, message.body
     assert isinstance(body, Bundle)
-    check_cluster(letter, roster)
+    check_cluster(message, roster)
     if roster.role_of(header.sender) not in {"coordinator", "node", "client"}:  # the last two gather rescues
-        raise BadLetter("bundle-stranger", "its maker is not in the roster")
+        raise BadMessage("bundle-stranger", "its maker is not in the roster")
     if roster.node(header.addressee) is None:
-        raise BadLetter("bundle-addressee", "it is for no node of this cluster")
+        raise BadMessage("bundle-addressee", "it is for no node of this cluster")
     if node not in {None, header.addressee}:
-        raise BadLetter("bundle-addressee", f"it is for {roster.name_of(header.addressee)}")
+        raise BadMessage("bundle-addressee", f"it is for {roster.name_of(header.addressee)}")
     return header, body, _inside(header, body.letters, THERE)
 
 
-def read_answer(signed: SignedLetter, roster: Roster) -> tuple[Header, BundleAnswer, list[Letter]]:
-    """A node's answer, and the letters in it; BadLetter for anything else."""
-    letter = open_inner(signed, Kind.BUNDLE_ANSWER)
-    header, body = letter.header, letter.body
+def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:
+    """A node's answer, and the letters in it; BadMessage for anything else."""
+    message = open_inner(signed, Kind.BUNDLE_ANSWER)
+    header, body = message.header, message.body
     assert isinstance(body, BundleAnswer)
-    check_cluster(letter, roster)
+    check_cluster(message, roster)
     if roster.node(header.sender) is None:
-        raise BadLetter("answer-stranger", "it is from no node of this cluster")
+        raise BadMessage("answer-stranger", "it is from no node of this cluster")
     for verdict in _inside(header, [] if body.verdict is None else [body.verdict], (Kind.VERDICT,)):
         if verdict.header.request_id != header.request_id:
-            raise BadLetter("bundle-mixed", "its verdict is about another request")
+            raise BadMessage("bundle-mixed", "its verdict is about another request")
     return header, body, _inside(header, body.letters, BACK)
 
 
-def _inside(outer: Header, letters: Iterable[SignedLetter], kinds: tuple[Kind, ...]) -> list[Letter]:
-    opened = [open_inner(one, *kinds) for one in letters]
+def _inside(outer: Header, messages: Iterable[SignedMessage], kinds: tuple[Kind, ...]) -> list[Message]:
+    opened = [open_inner(one, *kinds) for one in messages]
     ends = (outer.cluster_id, outer.sender, outer.addressee)
     if any((one.header.cluster_id, one.header.sender, one.header.addressee) != ends for one in opened):
-        raise BadLetter("bundle-mixed", "a letter in it belongs to another bundle")
+        raise BadMessage("bundle-mixed", "a letter in it belongs to another bundle")
     return opened
 
 
 def read_reserved(
-    signed: SignedLetter, roster: Roster, node: bytes, request_id: bytes
+    signed: SignedMessage, roster: Roster, node: bytes, request_id: bytes
 ) -> tuple[bytes, Reserved]:
-    """Which other node says what to this offline one, about this request; BadLetter for anything else."""
-    letter = open_inner(signed, Kind.RESERVED)
-    body = letter.body
+    """Which other node says what to this offline one, about this request; BadMessage for anything else."""
+    message = open_inner(signed, Kind.RESERVED)
+    body = message.body
     assert isinstance(body, Reserved)
-    check_peer(letter, node, roster, "reserved-stranger")
-    if (body.node, letter.header.request_id) != (node, request_id):
-        raise BadLetter("bundle-mixed", "a node's word in it belongs to another bundle")
+    check_peer(message, node, roster, "reserved-stranger")
+    if (body.node, message.header.request_id) != (node, request_id):
+        raise BadMessage("bundle-mixed", "a node's word in it belongs to another bundle")
     if body.statement is not None and read_statement(body.statement, roster.cluster_id).node != node:
-        raise BadLetter("head-stranger", "a node hands back a letter that this one did not write")
+        raise BadMessage("head-stranger", "a node hands back a letter that this one did not write")
     for seen in body.changes:
         if seen.consent is not None:
             open_inner(seen.consent, Kind.POLICY_CONSENT)
-    return letter.header.sender, body
+    return message.header.sender, body
 
 
 def pool_digest(pubnonces: Iterable[bytes]) -> bytes:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.drills import DrillRequest, DrillRound
 from cluster.messages.offline import Drilled
 from cluster.requests.approvals import CLOCK_SKEW_MS
@@ -52,16 +52,16 @@ def challenge(wallet: Wallet, drill: bytes, number: int) -> SigningTask:
     return SigningTask(0, message, 0, (tweak,), WalletPath(0, 0))
 
 
-def read_request(inner: Letter, cluster_id: bytes, wall_ms: int) -> DrillRequest:
-    """A client's request for a drill, in force now; BadLetter says what is wrong with any other."""
+def read_request(inner: Message, cluster_id: bytes, wall_ms: int) -> DrillRequest:
+    """A client's request for a drill, in force now; BadMessage says what is wrong with any other."""
     body, header = inner.body, inner.header
     assert isinstance(body, DrillRequest)
     if header.cluster_id != cluster_id:
-        raise BadLetter("letter-cluster", "the drill is of another cluster")
+        raise BadMessage("letter-cluster", "the drill is of another cluster")
     if header.request_id != drill_id(header.wallet_id, header.sender, body):
-        raise BadLetter("drill-id", "the drill's id is not that of what it says")
+        raise BadMessage("drill-id", "the drill's id is not that of what it says")
     if not wall_ms <= header.expires_at_ms <= wall_ms + DRILL_LIFE_MS + CLOCK_SKEW_MS:
-        raise BadLetter("drill-expired", "the drill is over, or claims to last for long")
+        raise BadMessage("drill-expired", "the drill is over, or claims to last for long")
     return body
 
 

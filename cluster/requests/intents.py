@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadLetter, Mouth, open_inner
+from cluster.messages.codec import BadMessage, MessageSigner, open_inner
 from cluster.messages.intent import Intent, Outpoint, Payment
-from cluster.messages.kinds import NO_ID, Kind, SignedLetter
+from cluster.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.judging.intents import Intent as Intended
@@ -28,28 +28,28 @@ class SignedIntent:
     wallet_id: bytes
     expires_at_ms: int
     body: Intent
-    signed: SignedLetter
+    signed: SignedMessage
 
 
-def read_intent(signed: SignedLetter, cluster_id: bytes) -> SignedIntent:
-    """Check an intent's form and signature; BadLetter when it is none, or is about another cluster.
+def read_intent(signed: SignedMessage, cluster_id: bytes) -> SignedIntent:
+    """Check an intent's form and signature; BadMessage when it is none, or is about another cluster.
 
     That its device is enrolled, and that the wallet is the request's, is the caller's to check.
     """
-    letter = open_inner(signed, Kind.INTENT)
-    header = letter.header
-    assert isinstance(letter.body, Intent)
+    message = open_inner(signed, Kind.INTENT)
+    header = message.header
+    assert isinstance(message.body, Intent)
     if header.cluster_id != cluster_id:
-        raise BadLetter("intent-cluster", "the intent is about another cluster")
+        raise BadMessage("intent-cluster", "the intent is about another cluster")
     if (header.addressee, header.request_id, header.session_id) != (NO_ID, NO_ID, NO_ID):
-        raise BadLetter("intent-form", "an intent is for nobody alone, and for no request")
+        raise BadMessage("intent-form", "an intent is for nobody alone, and for no request")
     # The letter without its signature: signed twice, it is the same intent.
     found = tagged_hash("assent/intent", signed.letter)
-    return SignedIntent(found, header.sender, header.wallet_id, header.expires_at_ms, letter.body, signed)
+    return SignedIntent(found, header.sender, header.wallet_id, header.expires_at_ms, message.body, signed)
 
 
 def sign_intent(
-    mouth: Mouth,
+    message_signer: MessageSigner,
     wallet_id: bytes,
     outpoint: OutPoint,
     payments: tuple[tuple[bytes, int], ...],
@@ -58,7 +58,7 @@ def sign_intent(
     made_at_ms: int,
     expires_at_ms: int,
     nonce: bytes,
-) -> SignedLetter:
+) -> SignedMessage:
     """A device's intent; ValueError when it is larger than one may be."""
     body = Intent(
         made_at_ms,
@@ -67,7 +67,7 @@ def sign_intent(
         tuple(Payment(script, amount) for script, amount in payments),
         max_fee_sats,
     )
-    return mouth.say(Kind.INTENT, NO_ID, body, wallet_id=wallet_id, expires_at_ms=expires_at_ms)
+    return message_signer.send(Kind.INTENT, NO_ID, body, wallet_id=wallet_id, expires_at_ms=expires_at_ms)
 
 
 def intended(intent: SignedIntent, roster: Roster) -> Intended:

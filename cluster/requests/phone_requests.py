@@ -52,7 +52,7 @@ class Pay(_Said, frozen=True, tag="pay"):
     token: Bytes16
 
 
-class Errand(_Said, frozen=True):
+class PhoneRequest(_Said, frozen=True):
     """One question about one wallet; the nonce tells its answer from an older one."""
 
     wallet_id: Bytes32
@@ -114,17 +114,17 @@ class _Signed(_Said, frozen=True):
     signature: Bytes64
 
 
-def write_errand(errand: Errand, identity: Identity, roster: Roster) -> bytes:
+def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:
     """As it travels."""
-    return _signed(errand, identity, _ASKS + roster.cluster_id)
+    return _signed(phone_request, identity, _ASKS + roster.cluster_id)
 
 
-def read_errand(data: bytes, roster: Roster) -> tuple[bytes, Errand]:
+def read_phone_request(data: bytes, roster: Roster) -> tuple[bytes, PhoneRequest]:
     """Who asks (identity key), and what; AuthenticationError unless a node or a person of the roster signed it."""
     try:
         signed = _opened(data, _ASKS + roster.cluster_id)
         if roster.role_of(signed.sender) in {"node", "person"}:
-            return signed.sender, decode(signed.body, Errand)
+            return signed.sender, decode(signed.body, PhoneRequest)
     except (ValueError, BadSignatureError):
         pass
     raise AuthenticationError("this is not an errand of a device of this cluster")

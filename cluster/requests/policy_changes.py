@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.policies import PolicyChange, PolicyConsent
 from cluster.roster.roster import Roster
 from curve import tagged_hash
@@ -46,9 +46,9 @@ class Terms:
         )
 
 
-def terms_of(letter: Letter) -> Terms:
+def terms_of(message: Message) -> Terms:
     """The terms of the change that a node announces in this letter; who signed it is checked elsewhere."""
-    body, header = letter.body, letter.header
+    body, header = message.body, message.header
     assert isinstance(body, PolicyChange)  # the kind of the letter says so
     return Terms(
         header.wallet_id,
@@ -96,7 +96,7 @@ def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:
     return next((person.roles for person in roster.people if person.identity == identity), ())
 
 
-def may_say(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
+def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
     """Whether somebody's yes counts; those who must agree may cancel, and so may the roles named for it."""
     asked = set(rule.nodes) if roster.node(who) is not None else {role for role, _ in rule.people.groups}
     return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
@@ -124,18 +124,18 @@ def lacking(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iter
             yield f"{have} of {need} people of role {role}"
 
 
-def consent_in(letter: Letter, roster: Roster, node: bytes) -> Consent:
-    """What a signed consent says about a change at `node`; BadLetter unless a node or person of ours gave it.
+def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
+    """What a signed consent says about a change at `node`; BadMessage unless a node or person of ours gave it.
 
     The letter may have come by any way: its signature was checked when it was opened, and it binds the change.
     """
-    body, header = letter.body, letter.header
+    body, header = message.body, message.header
     if not isinstance(body, PolicyConsent) or header.cluster_id != roster.cluster_id:
-        raise BadLetter("change-form", "it is no consent of this cluster's")
+        raise BadMessage("change-form", "it is no consent of this cluster's")
     if body.node != node:
-        raise BadLetter("change-node", "it is about another node's policy")
+        raise BadMessage("change-node", "it is about another node's policy")
     if roster.role_of(header.sender) not in {"node", "person"}:
-        raise BadLetter("change-stranger", "only nodes and people agree to a policy")
+        raise BadMessage("change-stranger", "only nodes and people agree to a policy")
     return Consent(header.sender, body.change_id, body.yes)
 
 
@@ -148,14 +148,14 @@ class Reading:
 
 
 def read_change(change: PolicyChange, read: ReadTexts) -> Reading:
-    """Read both texts; BadLetter unless they load and are what the digests say."""
+    """Read both texts; BadMessage unless they load and are what the digests say."""
     try:
         old = read(change.old_text, change.old_base)
         new = read(change.text, change.base)
     except ValueError:
-        raise BadLetter("change-text", "the texts of the change do not load here") from None
+        raise BadMessage("change-text", "the texts of the change do not load here") from None
     if (old.digest, new.digest) != (change.base_digest, change.digest):
-        raise BadLetter("change-digest", "the texts are not what the digests say")
+        raise BadMessage("change-digest", "the texts are not what the digests say")
     return Reading(compare(old, new), rule_of(old))
 
 

@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.kinds import SignedMessage
 from cluster.messages.states import Told
 from cluster.records.journal import read
 from cluster.records.log import Body
-from cluster.records.past import Chain, request_mark
-from cluster.records.snapshots import SnapshotKept
+from cluster.records.past import RecordLog, request_mark
+from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import Charter
 
@@ -96,7 +96,7 @@ class Whole(Protocol):
         """What it is about."""
 
     @property
-    def request(self) -> SignedLetter:
+    def request(self) -> SignedMessage:
         """The client's letter."""
 
     @property
@@ -123,13 +123,13 @@ class _Failure:
     size: int
 
 
-class Shelf(Generic[W, T]):
+class RequestStore(Generic[W, T]):
     """The requests of one machine, by request id.
 
     So long after it has expired an ended one is kept in memory (`kept_ms`); then a snapshot may put it away.
     """
 
-    def __init__(self, traced: Callable[[W], T], chain: Chain) -> None:
+    def __init__(self, traced: Callable[[W], T], chain: RecordLog) -> None:
         self.quota = Quota()
         self.kept_ms = FAILED_WINDOW_MS
         self.chain = chain
@@ -243,7 +243,7 @@ class Shelf(Generic[W, T]):
             alone.end(item)
         return next(iter(alone.ended.values()), None)
 
-    def _another(self) -> Shelf[W, T]:
+    def _another(self) -> RequestStore[W, T]:
         """An empty shelf of the same kind, on which one request is read again."""
         raise NotImplementedError
 
@@ -255,7 +255,7 @@ class Shelf(Generic[W, T]):
         """Whether a request stays in memory once those that were chosen are put away."""
         return request_id in self.whole or (request_id in self.ended and request_id not in self.chosen)
 
-    def put_away(self, kept: SnapshotKept) -> None:
+    def put_away(self, kept: SnapshotRecord) -> None:
         """From here on only the disk knows those that were chosen.
 
         When records are read again none is: what was put away is not among them.

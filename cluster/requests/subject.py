@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from msgspec import Struct
 
-from cluster.messages.codec import BadLetter, Letter
+from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     MAX_INPUTS,
     MAX_NOTE_CHARS,
@@ -16,7 +16,7 @@ from cluster.messages.kinds import (
     NO_ID,
     Cosigned,
     Request,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
 )
 from cluster.requests.bad_request import BadRequest
@@ -242,15 +242,15 @@ def check_parts(subject: Subject, parts: Sequence[SignerPart]) -> None:
     subject.route.group.check(signers, given, subject.tasks(participants))
 
 
-def understand(wallet: Wallet, letter: Letter) -> Subject:
+def understand(wallet: Wallet, message: Message) -> Subject:
     """Read a client's request whole; BadRequest says why it cannot be.
 
     The signature of the letter has been checked; that its sender is enrolled is the caller's to check.
     """
-    body = letter.body
+    body = message.body
     assert isinstance(body, Request)
-    subject = describe(wallet, body, letter.header.sender)
-    if subject.request_id != letter.header.request_id:
+    subject = describe(wallet, body, message.header.sender)
+    if subject.request_id != message.header.request_id:
         raise BadRequest("request-id", "the request id is not that of the PSBT, the client and the note")
     return subject
 
@@ -305,11 +305,11 @@ def _request_id(subject: Subject, client_nonce: bytes) -> bytes:
     )
 
 
-def _intent(signed: SignedLetter, wallet: Wallet) -> SignedIntent:
+def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:
     """The intent that came with a request; one about another wallet is refused with it."""
     try:
         intent = read_intent(signed, wallet.charter.cluster_id)
-    except BadLetter as bad:
+    except BadMessage as bad:
         raise BadRequest(bad.code, str(bad)) from None
     if intent.wallet_id != wallet.wallet_id:
         raise BadRequest("intent-wallet", "the intent is about another wallet")

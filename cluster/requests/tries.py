@@ -8,13 +8,13 @@ from cluster.requests.request_store import FAILED_WINDOW_MS, HasQuota
 class Tries:
     """When each client tried something; in memory only."""
 
-    def __init__(self, shelf: HasQuota) -> None:
-        self._shelf = shelf
+    def __init__(self, request_store: HasQuota) -> None:
+        self._request_store = request_store
         self._at_ms: dict[bytes, list[int]] = {}
 
     def one_more(self, client: bytes, now_ms: int) -> bool:
         """Whether it may try once more; then that is counted."""
-        most = self._shelf.quota.failed
+        most = self._request_store.quota.failed
         tried = [at_ms for at_ms in self._at_ms.get(client, []) if at_ms > now_ms - FAILED_WINDOW_MS]
         self._at_ms[client] = [*tried, now_ms][:most]
         return len(tried) < most

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from cluster.records.log import Head
 from cluster.state_store.batches import Batch, Position
-from cluster.state_store.feed import Chain
+from cluster.state_store.feed import RecordLog
 from cluster.state_store.findings import Code, Empty, Finding, Seen, StoreFault, judge
 from cluster.state_store.mark import Mark
 from cluster.state_store.protocol import KeyVersion, NoSuchKey, StateStore, list_all
@@ -46,7 +46,9 @@ def take_inventory(store: StateStore, sealer: Sealer) -> Inventory:
     return Inventory(own, len(listed) - len(own))
 
 
-def check_store(store: StateStore, sealer: Sealer, chain: Chain, mark: Mark, cluster_id: bytes) -> Checked:
+def check_store(
+    store: StateStore, sealer: Sealer, chain: RecordLog, mark: Mark, cluster_id: bytes
+) -> Checked:
     """Read everything, and compare it with a disk."""
     return _checked(
         store,
@@ -98,7 +100,7 @@ def _judged_by_note(seen: Seen | Empty, mark: Mark) -> Finding | None:
 class _Compared:
     """Takes the batches of a store and compares each end with a disk, which names the first that differs."""
 
-    def __init__(self, chain: Chain) -> None:
+    def __init__(self, chain: RecordLog) -> None:
         self._chain = chain
 
     def __call__(self, batch: Batch) -> None:

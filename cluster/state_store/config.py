@@ -13,9 +13,9 @@ from policy.profile.tree import Fields, Node, ProfileError, need_text
 __all__ = [
     "STORE_ID",
     "Address",
-    "DirectoryPlace",
+    "DirectoryLocation",
     "StorePlace",
-    "VssPlace",
+    "VssLocation",
     "address_of",
     "file_at",
     "is_loopback",
@@ -33,7 +33,7 @@ _KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file")}
 
 
 @dataclass(frozen=True, slots=True)
-class DirectoryPlace:
+class DirectoryLocation:
     """A directory, on another disk or a share; an empty `store_id` is the one that the seed gives."""
 
     path: Path
@@ -41,7 +41,7 @@ class DirectoryPlace:
 
 
 @dataclass(frozen=True, slots=True)
-class VssPlace:
+class VssLocation:
     """A VSS server; without a token file the login is a signature, without a file of authorities the system's count."""
 
     url: str
@@ -50,7 +50,7 @@ class VssPlace:
     store_id: str = ""
 
 
-StorePlace = DirectoryPlace | VssPlace
+StorePlace = DirectoryLocation | VssLocation
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,13 +112,13 @@ def read_place(node: Node) -> StorePlace:
         raise wrong_at(fields, "store_id", "is 1 to 120 letters, digits, `.`, `_` and `-`")
     if kind == "directory":
         fields.need("path", "write the directory, such as /mnt/other-disk/assent")
-        return DirectoryPlace(_absolute(fields, "path"), store_id)
-    return VssPlace(_url(fields), file_at(fields, "token_file"), file_at(fields, "ca_file"), store_id)
+        return DirectoryLocation(_absolute(fields, "path"), store_id)
+    return VssLocation(_url(fields), file_at(fields, "token_file"), file_at(fields, "ca_file"), store_id)
 
 
 def write_place(place: StorePlace) -> list[str]:
     """The lines of the section, as `assent recover` leaves them."""
-    if isinstance(place, DirectoryPlace):
+    if isinstance(place, DirectoryLocation):
         words = {"kind": "directory", "path": str(place.path), "store_id": place.store_id}
     else:
         words = {

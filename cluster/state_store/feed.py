@@ -10,7 +10,7 @@ from typing import Protocol
 from cluster.records.log import Head, Record
 from cluster.state_store.batches import record_size
 
-__all__ = ["Chain", "Feed"]
+__all__ = ["RecordLog", "Feed"]
 
 QUEUE_BYTES = 2 * 1024 * 1024
 """How much may be on its way; what does not fit stays on the disk until there is room."""
@@ -19,7 +19,7 @@ PIECE_BYTES = 256 * 1024
 """How much is read from the disk at a time, on behalf of the mirror; a larger record is read alone."""
 
 
-class Chain(Protocol):
+class RecordLog(Protocol):
     """The chain of records on the disk (`cluster.storage.store`)."""
 
     @property
@@ -52,7 +52,7 @@ class Feed:
         if self._next == height and self._has_room:
             self._put(records)
 
-    def fill(self, chain: Chain) -> bool:
+    def fill(self, chain: RecordLog) -> bool:
         """Put in one piece of what did not go in when it was committed; whether there was any, and room for it."""
         if self._next is None or self._next >= chain.head.height or not self._has_room:
             return False

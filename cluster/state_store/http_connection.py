@@ -18,7 +18,7 @@ from cluster.errors import ConfigError
 from cluster.state_store.config import Address
 from cluster.state_store.protocol import StoreUnavailable
 
-__all__ = ["HttpLine"]
+__all__ = ["HttpConnection"]
 
 HEADER_BYTES = 32 * 1024
 """What a reply's header may add to its body."""
@@ -29,7 +29,7 @@ SLOWEST_BYTES_S = 32 * 1024
 """A request has so much more time the larger it is: a home's line takes minutes for what a store may hold."""
 
 
-class HttpLine:
+class HttpConnection:
     """Says one thing at a time; after anything unexpected it hangs up, and dials anew for the next."""
 
     def __init__(
@@ -94,7 +94,7 @@ class HttpLine:
         max_reply: int,
         deadline: float,
     ) -> tuple[int, bytes]:
-        line = self._line if self._line is not None else self._dialled(deadline)
+        line = self._line if self._line is not None else self._connected(deadline)
         assert line.sock is not None  # it was dialled
         line.sock.settimeout(max(0.001, deadline - time.monotonic()))
         line.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
@@ -108,7 +108,7 @@ class HttpLine:
             self.close()
         return reply.status, data
 
-    def _dialled(self, deadline: float) -> http.client.HTTPConnection:
+    def _connected(self, deadline: float) -> http.client.HTTPConnection:
         timeout = max(0.001, deadline - time.monotonic())
         if self._tls is None:
             line = http.client.HTTPConnection(self.address.host, self.address.port, timeout=timeout)

@@ -17,7 +17,7 @@ from cluster.errors import ClusterError, StateError
 from cluster.messages.states import StoreState
 from cluster.records.log import Head, Record
 from cluster.state_store.batches import Position
-from cluster.state_store.feed import Chain, Feed
+from cluster.state_store.feed import Feed, RecordLog
 from cluster.state_store.findings import Code, Empty, Finding, Seen, StoreFault, judge
 from cluster.state_store.mark import Mark
 from cluster.state_store.mark_file import MarkFile
@@ -59,10 +59,10 @@ class NoMirror:
     def offer(self, records: Sequence[Record], height: int) -> None:
         """Nothing goes anywhere."""
 
-    def attend(self, chain: Chain) -> None:
+    def attend(self, chain: RecordLog) -> None:
         """Nothing is looked at."""
 
-    def fill(self, chain: Chain) -> bool:
+    def fill(self, chain: RecordLog) -> bool:
         """Nothing is read."""
         return False
 
@@ -116,7 +116,7 @@ class Mirror:
 
     # The loop's side.
 
-    def begin(self, chain: Chain, bound_s: float) -> None:
+    def begin(self, chain: RecordLog, bound_s: float) -> None:
         """Start, and wait for the first look, but no longer than this; StateError for whatever it finds."""
         self._thread.start()
         self._looked.wait(bound_s)
@@ -130,7 +130,7 @@ class Mirror:
         """These records were committed when the chain held `height`."""
         self._feed.offer(records, height)
 
-    def attend(self, chain: Chain) -> None:
+    def attend(self, chain: RecordLog) -> None:
         """Judge what the thread saw, once; StateError when it says that this node must not sign."""
         if self._looked.is_set() and not self._judged.is_set():
             self._decide(chain)
@@ -140,7 +140,7 @@ class Mirror:
         self._tell_news()
         self._feed.fill(chain)
 
-    def fill(self, chain: Chain) -> bool:
+    def fill(self, chain: RecordLog) -> bool:
         """Read one piece of what has to follow; whether there was any, and room for it."""
         return self._feed.fill(chain)
 
@@ -175,7 +175,7 @@ class Mirror:
             self._tell(news or f"state store {self._where}: it confirms again")
         self._told = news
 
-    def _decide(self, chain: Chain) -> None:
+    def _decide(self, chain: RecordLog) -> None:
         seen = self._seen
         assert seen is not None  # it was looked
         mark = self._state.confirmed

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from cluster.records.log import Record
 from cluster.state_store.batches import Position, record_size
 from cluster.state_store.checking import Inventory
-from cluster.state_store.feed import Chain
+from cluster.state_store.feed import RecordLog
 from cluster.state_store.mark import Mark
 from cluster.state_store.protocol import MAX_ITEMS, StateStore
 from cluster.state_store.sealing import HEAD_ROLE
@@ -22,7 +22,7 @@ def renew(
     store: StateStore,
     writer: Writer,
     inventory: Inventory,
-    chain: Chain,
+    chain: RecordLog,
     at_ms: int,
     told: Callable[[int], None],
 ) -> Mark:
@@ -47,7 +47,7 @@ def renew(
     return Mark(position.head_version, position.end)
 
 
-def _pieces(chain: Chain) -> Iterator[list[Record]]:
+def _pieces(chain: RecordLog) -> Iterator[list[Record]]:
     piece: list[Record] = []
     size = 0
     for record in chain.read():

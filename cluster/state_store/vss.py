@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from cluster.state_store import vss_messages as messages
-from cluster.state_store.http_connection import HttpLine
+from cluster.state_store.http_connection import HttpConnection
 from cluster.state_store.protocol import (
     MAX_PAGE,
     MAX_VALUE_BYTES,
@@ -64,7 +64,7 @@ def signature_login(secret: SecretScalar, unix_s: Callable[[], int]) -> Login:
 class VssStore:
     """The objects of one keyspace at a VSS server."""
 
-    def __init__(self, line: HttpLine, store_id: str, login: Login) -> None:
+    def __init__(self, line: HttpConnection, store_id: str, login: Login) -> None:
         """Nothing is dialled yet."""
         self._line = line
         self._store_id = store_id

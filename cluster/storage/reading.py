@@ -19,8 +19,8 @@ from cluster.storage.store import (
     SCHEMA_VERSION,
     connect,
     layout_is_ours,
+    pairing_server_is_ours,
     prepare,
-    table_is_ours,
 )
 from cluster.storage.witness import NOTE_BYTES, Witness
 
@@ -88,7 +88,7 @@ def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChai
     version = connection.execute("PRAGMA user_version").fetchone()[0]
     if version != SCHEMA_VERSION:
         raise StateError(f"{path}: has schema {version}, and this program audits schema {SCHEMA_VERSION}")
-    if not table_is_ours(connection):
+    if not pairing_server_is_ours(connection):
         return StoredChain((), noted, layout_is_ours=False)
     if connection.execute("PRAGMA quick_check(1)").fetchone()[0] != "ok":
         raise StateError(f"{path}: the database is damaged, or in use")

@@ -373,7 +373,7 @@ def layout_is_ours(connection: sqlite3.Connection) -> bool:
     return {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")} == set(_LAYOUT)
 
 
-def table_is_ours(connection: sqlite3.Connection) -> bool:
+def pairing_server_is_ours(connection: sqlite3.Connection) -> bool:
     """Whether records stand in the table of this schema and in no view, whatever else was altered.
 
     Only then may rows be read: else the file's writer has a query of theirs run, that may never end.

@@ -43,13 +43,13 @@ class TranscriptFile:
             self.close()
             raise
 
-    def heard(self, sender: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """A letter came from the holder of this identity key."""
-        self._write(at_ms, True, sender, self._me, letter, signature)
+        self._write(at_ms, True, sender, self._me, message, signature)
 
-    def said(self, addressee: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
+    def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """A letter is about to leave."""
-        self._write(at_ms, False, self._me, addressee, letter, signature)
+        self._write(at_ms, False, self._me, addressee, message, signature)
 
     def close(self) -> None:
         """Let go of the file; harmless twice."""
@@ -86,11 +86,11 @@ class TranscriptFile:
         return end
 
     def _write(
-        self, at_ms: int, heard: bool, sender: bytes, addressee: bytes, letter: bytes, signature: bytes
+        self, at_ms: int, heard: bool, sender: bytes, addressee: bytes, message: bytes, signature: bytes
     ) -> None:
         if self.ended or len(signature) != 64:  # the transport lets no other signature through
             return
-        data = frame_bytes(Frame(at_ms, heard, sender, addressee, letter, signature))
+        data = frame_bytes(Frame(at_ms, heard, sender, addressee, message, signature))
         if self._size + len(data) > self._max_bytes:
             self.ended = "it is full"
             return

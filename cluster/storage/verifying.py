@@ -12,7 +12,7 @@ from msgspec import Struct
 from cluster.errors import StateError
 from cluster.records.journal import read
 from cluster.records.log import GENESIS, Head, Record, record_hash
-from cluster.records.snapshots import SnapshotKept, digest_of, unpacked
+from cluster.records.snapshots import SnapshotRecord, digest_of, unpacked
 
 Row = tuple[int, bytes, str, bytes, bytes, bytes]
 """Height, wallet id, kind, body, and the hashes before and with it."""
@@ -28,7 +28,7 @@ class Snapshot(Struct, frozen=True):
     def of(cls, height: int, record: Record) -> Snapshot:
         """What a record of this kind says; ValueError where it makes no sense."""
         kept = read(record)
-        assert isinstance(kept, SnapshotKept)  # its kind says so
+        assert isinstance(kept, SnapshotRecord)  # its kind says so
         return cls(height, tuple(unpacked(kept.standing)))
 
 
@@ -143,7 +143,7 @@ def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> 
         if not is_itself(row):
             raise _altered(path, row[0])
     kept = read(record)
-    assert isinstance(kept, SnapshotKept)  # its kind says so
+    assert isinstance(kept, SnapshotRecord)  # its kind says so
     if digest_of(row[5] for row in rows) != kept.digest:
         raise _altered(path, newest[0])
     return snapshot

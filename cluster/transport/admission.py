@@ -18,7 +18,7 @@ from ipaddress import IPv6Address
 
 import zmq
 
-__all__ = ["MOST_UNKNOWN", "Doorkeeper", "Waiting", "hang_up", "network_of"]
+__all__ = ["MOST_UNKNOWN", "Admission", "Waiting", "hang_up", "network_of"]
 
 MOST_UNKNOWN = 256
 """So many connections may stand open from which no known peer has yet been heard."""
@@ -64,7 +64,7 @@ class Waiting:
         return oldest
 
 
-class Doorkeeper:
+class Admission:
     """Watches one listening socket, in a thread of its own; a connection is told by its descriptor."""
 
     def __init__(

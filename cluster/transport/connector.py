@@ -14,7 +14,7 @@ from nacl.bindings import crypto_scalarmult_base
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.frames import Frame, check_size, fits
 from cluster.transport.messages import send_message, take_message
-from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, prepare_dialling
+from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, prepare_connecting
 
 __all__ = ["LinkState", "NodeEndpoint"]
 
@@ -151,7 +151,7 @@ class NodeEndpoint:
 
     def _open(self) -> None:
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.DEALER)
-        prepare_dialling(self._socket, self._endpoint, self._socks)
+        prepare_connecting(self._socket, self._endpoint, self._socks)
         self._socket.setsockopt(zmq.CURVE_SERVERKEY, self._server_key)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, self._secret_key)
         self._socket.setsockopt(zmq.CURVE_PUBLICKEY, self._public_key)

@@ -33,6 +33,6 @@ def check_size(letter: bytes, signature: bytes) -> None:
         raise Oversize(f"a letter of {len(letter)} bytes with a signature of {len(signature)} cannot be sent")
 
 
-def fits(letter_bytes: int, signature_bytes: int) -> bool:
+def fits(message_bytes: int, signature_bytes: int) -> bool:
     """Whether two frames of these sizes can be a letter and its signature."""
-    return 0 < letter_bytes <= MAX_LETTER_BYTES and signature_bytes == SIGNATURE_BYTES
+    return 0 < message_bytes <= MAX_LETTER_BYTES and signature_bytes == SIGNATURE_BYTES

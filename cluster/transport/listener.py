@@ -11,7 +11,7 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base
 
 from cluster.errors import ConfigError
-from cluster.transport.admission import Doorkeeper, hang_up
+from cluster.transport.admission import Admission, hang_up
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.connector import RECEIVE_AT_ONCE
 from cluster.transport.frames import Frame, check_size, fits
@@ -87,7 +87,7 @@ class CoordinatorEndpoint:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._zap = ZapHandler(self._context, self._allowed)
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        self._door = Doorkeeper(self._context, self._socket, "door")
+        self._gateway = Admission(self._context, self._socket, "door")
         try:
             self._listen(bind, secret_key, endpoint)
             self._waiting.extend(check_admission(self))
@@ -169,7 +169,7 @@ class CoordinatorEndpoint:
             self._socket.close(0)
             self._context.term()
             self._zap.join()
-            self._door.join()
+            self._gateway.join()
 
     def _admit(self, parts: list[zmq.Frame]) -> Frame | None:
         """One message after another: who brought it, may they still, not too much, and in two frames."""
@@ -189,7 +189,7 @@ class CoordinatorEndpoint:
         if len(parts) != 3 or not fits(len(parts[1]), len(parts[2])):
             self.counters.malformed += 1
             return None
-        self._remember_route(peer, parts[0].bytes, parts[-1])
+        self._store_route(peer, parts[0].bytes, parts[-1])
         self.counters.received += 1
         return Frame(peer, parts[1].bytes, parts[2].bytes)
 
@@ -203,11 +203,11 @@ class CoordinatorEndpoint:
             self._cut.add(descriptor)
             hang_up(descriptor)
 
-    def _remember_route(self, peer: bytes, route: bytes, part: zmq.Frame) -> None:
+    def _store_route(self, peer: bytes, route: bytes, part: zmq.Frame) -> None:
         routes = self._routes.setdefault(peer, [])
         if routes[:1] == [route]:
             return
-        self._door.know(int(part.get(zmq.SRCFD)))
+        self._gateway.know(int(part.get(zmq.SRCFD)))
         if route in routes:
             routes.remove(route)
         routes.insert(0, route)

@@ -22,12 +22,12 @@ from cluster.transport.profile import (
     is_onion,
     patiently,
     prepare,
-    prepare_dialling,
+    prepare_connecting,
 )
 
-__all__ = ["MeetingDoor", "MeetingLine"]
+__all__ = ["PairingListener", "PairingConnection"]
 
-_DOOR_OPTIONS = {**COMMON_OPTIONS, zmq.SocketOption.CURVE_SERVER: 1, zmq.SocketOption.LINGER: 500}
+_GATEWAY_OPTIONS = {**COMMON_OPTIONS, zmq.SocketOption.CURVE_SERVER: 1, zmq.SocketOption.LINGER: 500}
 """The last answer, after which the door closes, must still leave."""
 
 
@@ -35,7 +35,7 @@ ONION_S = 60.0
 """So much longer it may take until an onion service is found and answers."""
 
 
-class MeetingDoor:
+class PairingListener:
     """The end that listens."""
 
     def __init__(self, bind: str, secret_key: bytes, endpoint: str = "") -> None:
@@ -44,7 +44,7 @@ class MeetingDoor:
         check_endpoint(bind, listen=True)
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        prepare(self._socket, patiently(_DOOR_OPTIONS, endpoint), bind)
+        prepare(self._socket, patiently(_GATEWAY_OPTIONS, endpoint), bind)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, secret_key)
         try:
             self._socket.bind(bind)
@@ -56,14 +56,14 @@ class MeetingDoor:
                 "where to listen if others reach this machine under an address that is not its own"
             ) from None
 
-    def answer(self, hear: Callable[[bytes], bytes], wait_ms: int) -> None:
+    def answer(self, receive: Callable[[bytes], bytes], wait_ms: int) -> None:
         """Answer what has come, and wait so long for it at most."""
         if not self._socket.poll(wait_ms):
             return
         try:
             parts = self._socket.recv_multipart(zmq.DONTWAIT)
             if len(parts) == 2:
-                self._socket.send_multipart([parts[0], hear(parts[1])], zmq.DONTWAIT)
+                self._socket.send_multipart([parts[0], receive(parts[1])], zmq.DONTWAIT)
         except zmq.ZMQError:
             return  # who asked has gone, or does not read: they ask again
 
@@ -81,7 +81,7 @@ class MeetingDoor:
         self.close()
 
 
-class MeetingLine:
+class PairingConnection:
     """The end that dials."""
 
     def __init__(self, endpoint: str, server_key: bytes, own_secret: bytes, socks: str = "") -> None:
@@ -93,7 +93,7 @@ class MeetingLine:
         check_endpoint(endpoint)
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.DEALER)
-        prepare_dialling(self._socket, endpoint, socks)
+        prepare_connecting(self._socket, endpoint, socks)
         self._socket.setsockopt(zmq.CURVE_SERVERKEY, server_key)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, own_secret)
         self._socket.setsockopt(zmq.CURVE_PUBLICKEY, crypto_scalarmult_base(own_secret))

@@ -29,7 +29,7 @@ __all__ = [
     "loopback_of",
     "patiently",
     "prepare",
-    "prepare_dialling",
+    "prepare_connecting",
 ]
 
 LIBZMQ_FLOOR = (4, 3, 5)
@@ -111,7 +111,7 @@ def prepare(socket: zmq.Socket[bytes], options: Options, endpoint: str) -> None:
             raise ConfigError(f"libzmq did not accept {option.name}; refusing to start without it")
 
 
-def prepare_dialling(socket: zmq.Socket[bytes], endpoint: str, socks: str = "") -> None:
+def prepare_connecting(socket: zmq.Socket[bytes], endpoint: str, socks: str = "") -> None:
     """As `prepare`, for an end that dials: an onion service by a SOCKS5 proxy, which alone can find its name."""
     if not is_onion(endpoint):
         prepare(socket, DEALER_OPTIONS, endpoint)

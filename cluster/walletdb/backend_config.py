@@ -12,7 +12,7 @@ from chain.connector import is_onion, join_address
 from cluster.state_store.config import is_loopback, quoted
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
 
-__all__ = ["ChainPlace", "CorePlace", "ElectrumPlace", "NodePlace", "read_chain", "write_chain"]
+__all__ = ["ChainPlace", "CoreBackend", "ElectrumBackend", "NodeBackend", "read_chain", "write_chain"]
 
 _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
@@ -25,14 +25,14 @@ _KINDS = {
 
 
 @dataclass(frozen=True, slots=True)
-class NodePlace:
+class NodeBackend:
     """A Bitcoin node that serves block filters: HOST or HOST:PORT."""
 
     where: str
 
 
 @dataclass(frozen=True, slots=True)
-class ElectrumPlace:
+class ElectrumBackend:
     """An Electrum server; `certificate` is the SHA-256 of its certificate, where no authority vouches for it."""
 
     host: str
@@ -42,7 +42,7 @@ class ElectrumPlace:
 
 
 @dataclass(frozen=True, slots=True)
-class CorePlace:
+class CoreBackend:
     """Bitcoin Core's RPC, with its cookie file, or a private file that holds USER:PASSWORD."""
 
     url: str
@@ -50,7 +50,7 @@ class CorePlace:
     password_file: Path | None = None
 
 
-ChainPlace = NodePlace | ElectrumPlace | CorePlace
+ChainPlace = NodeBackend | ElectrumBackend | CoreBackend
 
 
 def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
@@ -65,10 +65,10 @@ def write_chain(places: Iterable[ChainPlace]) -> list[str]:
 
 
 def _written(place: ChainPlace) -> list[str]:
-    if isinstance(place, NodePlace):
+    if isinstance(place, NodeBackend):
         return [f'"{quoted(place.where)}"']
     fields: dict[str, object]
-    if isinstance(place, ElectrumPlace):
+    if isinstance(place, ElectrumBackend):
         url = f"{'ssl' if place.secure else 'tcp'}://{join_address(place.host, place.port)}"
         fields = {"kind": "electrum", "url": url, "certificate": place.certificate.hex()}
     else:
@@ -85,7 +85,7 @@ def _place(tree: Node) -> ChainPlace:
     if isinstance(tree, Scalar | Sequence):
         if not _HOST.fullmatch(need_text(tree, _HINT)):
             raise ProfileError(tree.line, tree.path, _HINT)
-        return NodePlace(need_text(tree, _HINT))
+        return NodeBackend(need_text(tree, _HINT))
     fields = Fields(tree, ("kind", "url", *(key for words in _KINDS.values() for key in words)))
     kind_at = fields.need("kind", "one of electrum, core")
     kind = need_text(kind_at, "one of electrum, core")
@@ -98,17 +98,17 @@ def _place(tree: Node) -> ChainPlace:
     return _electrum(fields) if kind == "electrum" else _core(fields)
 
 
-def _electrum(fields: Fields) -> ElectrumPlace:
+def _electrum(fields: Fields) -> ElectrumBackend:
     hint = "write ssl://HOST:PORT or tcp://HOST:PORT"
     secure, host, port = _url(fields, ("ssl", "tcp"), hint)
     pin = fields.get("certificate")
     shown = "" if pin is None else need_text(pin, "write the SHA-256 of its certificate").replace(":", "")
     if pin is not None and not (_PIN.fullmatch(shown) and secure == "ssl"):
         raise ProfileError(pin.line, pin.path, "64 hex digits, for an ssl:// address")
-    return ElectrumPlace(host, port, secure == "ssl", bytes.fromhex(shown))
+    return ElectrumBackend(host, port, secure == "ssl", bytes.fromhex(shown))
 
 
-def _core(fields: Fields) -> CorePlace:
+def _core(fields: Fields) -> CoreBackend:
     hint = "write http://127.0.0.1:8332, or https:// and another machine"
     scheme, host, port = _url(fields, ("http", "https"), hint)
     if (
@@ -122,7 +122,7 @@ def _core(fields: Fields) -> CorePlace:
     if (files[0] is None) == (files[1] is None):
         at = fields.need("url", hint)
         raise ProfileError(at.line, at.path, "name its cookie_file, or a password_file with USER:PASSWORD")
-    return CorePlace(f"{scheme}://{join_address(host, port)}", *files)
+    return CoreBackend(f"{scheme}://{join_address(host, port)}", *files)
 
 
 def _url(fields: Fields, schemes: tuple[str, ...], hint: str) -> tuple[str, str, int]:

@@ -9,14 +9,14 @@ from sqlite3 import DatabaseError
 
 from chain.agreeing import Agreeing
 from chain.connection import Address, place_of
-from chain.connector import Dialer
+from chain.connector import Connector
 from chain.discovery import PublicPeers
 from chain.nodes import Nodes
 from chain.seeds import SEEDS
 from chain.source import SILENT, ChainFault, Reporter, Source
 from cluster.errors import ConfigError, StateError
 from cluster.storage.files import create_private, read_private
-from cluster.walletdb.backend_config import ChainPlace, CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backend_config import ChainPlace, CoreBackend, ElectrumBackend, NodeBackend
 from taproot import Network
 
 _Connect = Callable[[Path], Source]
@@ -30,17 +30,17 @@ def reach(
     reporter: Reporter = SILENT,
 ) -> Source:
     """Connect to these backends, which must agree with each other; ChainFault if one cannot be reached."""
-    network, dialer = Network(network_name), Dialer(socks)
+    network, connector = Network(network_name), Connector(socks)
     connects: list[_Connect] = []
     if nodes := nodes_of(
-        headers.parent, network, places, dialer
+        headers.parent, network, places, connector
     ):  # one source, as they compare their filters
-        connects.append(lambda file: Nodes(file, network, nodes, dialer, reporter))
+        connects.append(lambda file: Nodes(file, network, nodes, connector, reporter))
     for place in places:
-        if isinstance(place, ElectrumPlace):
-            connects.append(partial(_electrum, network, place, dialer, reporter))
-        elif isinstance(place, CorePlace):
-            connects.append(partial(_core, network, place, dialer, reporter))
+        if isinstance(place, ElectrumBackend):
+            connects.append(partial(_electrum, network, place, connector, reporter))
+        elif isinstance(place, CoreBackend):
+            connects.append(partial(_core, network, place, connector, reporter))
     sources: list[Source] = []
     try:
         for number, connect in enumerate(connects):
@@ -62,32 +62,36 @@ def _opened(file: Path, connect: _Connect) -> Source:
 
 
 def nodes_of(
-    folder: Path, network: Network, places: Sequence[ChainPlace], dialer: Dialer
+    folder: Path, network: Network, places: Sequence[ChainPlace], connector: Connector
 ) -> Sequence[Address] | PublicPeers:
     """Return the P2P nodes among these backends; if none is named, public ones, which are remembered in `folder`."""
     if places:
         try:
-            return [place_of(place.where, network) for place in places if isinstance(place, NodePlace)]
+            return [place_of(place.where, network) for place in places if isinstance(place, NodeBackend)]
         except ValueError as error:
             raise ConfigError(f"config.yaml, chain: {error}") from None
     if not SEEDS[network]:
         raise ChainFault("no chain backend is set: run `assent chain use HOST:PORT`, or `assent regtest`")
     file = folder / "peers.sqlite3"
     create_private(file)
-    return PublicPeers(file, network, dialer)
+    return PublicPeers(file, network, connector)
 
 
 def _electrum(
-    network: Network, place: ElectrumPlace, dialer: Dialer, reporter: Reporter, file: Path
+    network: Network, place: ElectrumBackend, connector: Connector, reporter: Reporter, file: Path
 ) -> Source:
     from chain.electrum import Electrum
-    from chain.wire import TextLine
+    from chain.wire import TextConnection
 
-    line = TextLine(place.host, place.port, secure=place.secure, pinned=place.certificate, dialer=dialer)
+    line = TextConnection(
+        place.host, place.port, secure=place.secure, pinned=place.certificate, connector=connector
+    )
     return Electrum(file, network, line, reporter)
 
 
-def _core(network: Network, place: CorePlace, dialer: Dialer, reporter: Reporter, file: Path) -> Source:
+def _core(
+    network: Network, place: CoreBackend, connector: Connector, reporter: Reporter, file: Path
+) -> Source:
     from chain.core import Core, Login
 
     login = Login(cookie=place.cookie_file)
@@ -97,4 +101,4 @@ def _core(network: Network, place: CorePlace, dialer: Dialer, reporter: Reporter
         if not colon:
             raise ConfigError(f"{place.password_file}: write USER:PASSWORD into it")
         login = Login(user=user, password=password)
-    return Core(file, network, place.url, login, dialer, reporter)
+    return Core(file, network, place.url, login, connector, reporter)

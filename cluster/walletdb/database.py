@@ -93,7 +93,7 @@ class Moved:
     at_s: int
 
 
-class Book:
+class WalletDb:
     """See the module. `wallet` derives the scripts that are looked for."""
 
     def __init__(self, file: Path, wallet: PublicWallet) -> None:
@@ -113,9 +113,9 @@ class Book:
 
     @classmethod
     @contextmanager
-    def opened(cls, place: DataDir, wallet: Wallet) -> Iterator[Book]:
+    def opened(cls, datadir: DataDir, wallet: Wallet) -> Iterator[WalletDb]:
         """The book of a wallet in a data directory, while the block runs."""
-        book = cls(place.coins_file(wallet.wallet_id), wallet.public)
+        book = cls(datadir.coins_file(wallet.wallet_id), wallet.public)
         try:
             yield book
         finally:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 from sqlite3 import Connection
 
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS event (number INTEGER PRIMARY KEY AUTOINCREMENT, depth INTEGER, facts TEXT) STRICT;
@@ -29,7 +29,7 @@ SELECT txid FROM told WHERE depth = ? AND NOT EXISTS
 class Events:
     """The events of one wallet, once they have so many confirmations; each such depth has a list of its own."""
 
-    def __init__(self, book: Book, depth: int) -> None:
+    def __init__(self, book: WalletDb, depth: int) -> None:
         self._book, self._depth = book, depth
         book.lay_out(_TABLES)
 

@@ -5,25 +5,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from chain.announced import Announcements
-from chain.connector import Dialer
+from chain.connector import Connector
 from chain.source import ChainFault
 from cluster.errors import ConfigError
-from cluster.walletdb.backend_config import ChainPlace, NodePlace
+from cluster.walletdb.backend_config import ChainPlace, NodeBackend
 from cluster.walletdb.backends import nodes_of
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.states import OnChain
 
 
 class Coming:
     """Listens for one wallet, and dials again after a fault; `trouble` says why nothing is heard."""
 
-    def __init__(self, book: Book, places: Sequence[ChainPlace], socks: str) -> None:
+    def __init__(self, book: WalletDb, places: Sequence[ChainPlace], socks: str) -> None:
         """ConfigError where only servers are named."""
-        if places and not any(isinstance(one, NodePlace) for one in places):
+        if places and not any(isinstance(one, NodeBackend) for one in places):
             raise ConfigError(
                 "only a Bitcoin node announces payments: add its HOST:PORT to `chain` in config.yaml"
             )
-        self._book, self._places, self._dialer = book, places, Dialer(socks)
+        self._book, self._places, self._connector = book, places, Connector(socks)
         self._line: Announcements | None = None
         self.trouble = ""
 
@@ -33,8 +33,8 @@ class Coming:
         network, query = self._book.wallet.network, "SELECT place FROM script WHERE script = ? AND branch = 0"
         try:
             if self._line is None:
-                nodes = nodes_of(self._book.file.parent, network, self._places, self._dialer)
-                self._line = Announcements(network, nodes, self._dialer)
+                nodes = nodes_of(self._book.file.parent, network, self._places, self._connector)
+                self._line = Announcements(network, nodes, self._connector)
             for seen in self._line.heard():
                 txid = seen.txid[::-1].hex()
                 found += [

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator
 
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
@@ -28,7 +28,7 @@ _LONGEST = 255
 class Labels:
     """The labels of one wallet, in its book's file."""
 
-    def __init__(self, book: Book) -> None:
+    def __init__(self, book: WalletDb) -> None:
         self._book = book
         book.lay_out(_TABLES)
 

@@ -13,7 +13,7 @@ from enum import StrEnum
 from cluster.errors import StateError, one_line
 from taproot import Invoice, Payment
 
-__all__ = ["Intention", "Purpose"]
+__all__ = ["PaymentKey", "Purpose"]
 
 _LEAF, _ALL = " leaf:", "all"
 
@@ -29,7 +29,7 @@ class Purpose(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Intention:
+class PaymentKey:
     """A payment's purpose, and the recovery leaf by which it spends ("" for the ordinary way).
 
     `terms` are `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the txid that is replaced.
@@ -40,18 +40,18 @@ class Intention:
     leaf: str = ""
 
     @classmethod
-    def to_pay(cls, payments: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> Intention:
+    def to_pay(cls, payments: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> PaymentKey:
         """Describe a payment by who gets how much."""
         terms = (f"{paid.script.hex()}:{_ALL if everything else paid.amount_sats}" for paid in payments)
         return cls(Purpose.PAY, tuple(sorted(terms)), leaf)
 
     @classmethod
-    def to_pay_invoice(cls, invoice: Invoice) -> Intention:
+    def to_pay_invoice(cls, invoice: Invoice) -> PaymentKey:
         """Describe the payment of an invoice, whichever provider is asked."""
         return cls(Purpose.INVOICE, (invoice.payment_hash.hex(),))
 
     @classmethod
-    def parse(cls, stored: str) -> Intention:
+    def parse(cls, stored: str) -> PaymentKey:
         """Read the stored text; StateError for a kind that this release does not know."""
         head, _, leaf = stored.partition(_LEAF)
         kind, *terms = head.split(" ")

@@ -9,9 +9,9 @@ from enum import StrEnum
 from sqlite3 import Connection
 
 from cluster.errors import StateError
-from cluster.messages.offline import TRIP_MS
-from cluster.walletdb.database import Book
-from cluster.walletdb.payment_key import Intention, Purpose
+from cluster.messages.offline import ROUND_TRIP_MS
+from cluster.walletdb.database import WalletDb
+from cluster.walletdb.payment_key import PaymentKey, Purpose
 from cluster.walletdb.states import OnChain
 from taproot import Invoice, OutPoint, Payment
 
@@ -43,27 +43,27 @@ NEVER_SENT = "no backend has been given it"
 ASKED_FOR_S = 24 * 3600
 """So long the nodes may answer a request, and no other payment takes its coins."""
 
-TRIP_S = TRIP_MS // 1000
+ROUND_TRIP_S = ROUND_TRIP_MS // 1000
 """The same where an offline device is to sign."""
 
 
 def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
     """Return the stored intention of a payment on the chain."""
-    return str(Intention.to_pay(paid, everything=everything, leaf=leaf))
+    return str(PaymentKey.to_pay(paid, everything=everything, leaf=leaf))
 
 
 def meant_by(invoice: Invoice) -> str:
     """Return the stored intention of the payment of an invoice."""
-    return str(Intention.to_pay_invoice(invoice))
+    return str(PaymentKey.to_pay_invoice(invoice))
 
 
 def leaf_of(meant: str) -> str:
     """Return the recovery leaf of a stored intention; empty for the ordinary way."""
-    return Intention.parse(meant).leaf
+    return PaymentKey.parse(meant).leaf
 
 
 @dataclass(frozen=True, slots=True)
-class Begun:
+class PendingPayment:
     """One payment: what was meant, the PSBT that the nodes are asked to sign, and its transaction's id.
 
     `replaces` is the transaction whose place it takes; empty for a first one. `intention` is the stored text, to be
@@ -71,7 +71,7 @@ class Begun:
     """
 
     number: int
-    intention: str
+    payment_key: str
     made_s: int
     psbt: bytes
     txid: bytes
@@ -80,9 +80,9 @@ class Begun:
     why: str
 
     @property
-    def meant(self) -> Intention:
+    def meant(self) -> PaymentKey:
         """Its intention, parsed."""
-        return Intention.parse(self.intention)
+        return PaymentKey.parse(self.payment_key)
 
     @property
     def leaf(self) -> str:
@@ -94,7 +94,7 @@ class Begun:
 class Typed:
     """A payment that was typed on another device, so that no command here waits for it."""
 
-    begun: Begun
+    begun: PendingPayment
     device: str
     sats: int
     at_s: int
@@ -103,27 +103,31 @@ class Typed:
 class Payments:
     """The payments of one wallet, in its book's file."""
 
-    def __init__(self, book: Book) -> None:
+    def __init__(self, book: WalletDb) -> None:
         self._book, self._looked_at = book, 0
         book.lay_out(_TABLES)
 
     def begin(
-        self, intention: str, psbt: bytes, txid: bytes, coins: Iterable[OutPoint], *, replaces: bytes = b""
-    ) -> Begun:
+        self, payment_key: str, psbt: bytes, txid: bytes, coins: Iterable[OutPoint], *, replaces: bytes = b""
+    ) -> PendingPayment:
         """Write one down before anybody is asked; StateError when another command did since this one looked."""
         with self._book.writing() as db:
             if self._newest() != self._looked_at:
                 raise StateError("another command began a payment at the same time: give this one again")
             return self._write(
-                db, Begun(0, intention, int(time.time()), psbt, txid, replaces, State.ASKED, ""), coins
+                db,
+                PendingPayment(0, payment_key, int(time.time()), psbt, txid, replaces, State.ASKED, ""),
+                coins,
             )
 
-    def remember(self, earlier: Iterable[tuple[str, bytes, bytes, Iterable[OutPoint]]]) -> None:
+    def store(self, earlier: Iterable[tuple[str, bytes, bytes, Iterable[OutPoint]]]) -> None:
         """Earlier tries (intention, PSBT, txid, coins) of which this file knows nothing; it has no payment yet."""
         with self._book.writing() as db:
-            for intention, psbt, txid, coins in earlier if self.is_empty else ():
+            for payment_key, psbt, txid, coins in earlier if self.is_empty else ():
                 self._write(
-                    db, Begun(0, intention, 0, psbt, txid, b"", State.FAILED, "not known here"), coins
+                    db,
+                    PendingPayment(0, payment_key, 0, psbt, txid, b"", State.FAILED, "not known here"),
+                    coins,
                 )
 
     @property
@@ -132,8 +136,8 @@ class Payments:
         return self._newest() == 0
 
     @staticmethod
-    def _write(db: Connection, one: Begun, coins: Iterable[OutPoint]) -> Begun:
-        row = (one.intention, one.made_s, one.psbt, one.txid, one.replaces, one.state.value, one.why)
+    def _write(db: Connection, one: PendingPayment, coins: Iterable[OutPoint]) -> PendingPayment:
+        row = (one.payment_key, one.made_s, one.psbt, one.txid, one.replaces, one.state.value, one.why)
         number = int(db.execute("INSERT INTO payment VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", row).lastrowid or 0)
         db.executemany("INSERT INTO promised VALUES (?, ?, ?)", [(c.txid, c.vout, number) for c in coins])
         return replace(one, number=number)
@@ -146,16 +150,16 @@ class Payments:
                 (state.value, why, int(time.time()), number),
             )
 
-    def open(self, intention: str) -> Begun | None:
+    def open(self, payment_key: str) -> PendingPayment | None:
         """The payment of this intention that has not ended, if there is one.
 
         The chain has the last word: a node may refuse a transaction and pass it on, and a miner may take the one that
         was replaced.
         """
         self._looked_at = self._newest()
-        return next(filter(self._is_alive, self._unended(intention)), None)
+        return next(filter(self._is_alive, self._unended(payment_key)), None)
 
-    def _is_alive(self, one: Begun) -> bool:
+    def _is_alive(self, one: PendingPayment) -> bool:
         """Whether it stands on the chain, or may still be asked for: nothing else has taken its coins."""
         stands = self._book.state(one.txid)
         if stands is OnChain.CONFIRMED:  # until its command has said so
@@ -165,13 +169,13 @@ class Payments:
         taken = self._book.spenders(self._coins(one))
         return one.state is State.ASKED and taken in ({}, {one.replaces: False})
 
-    def shared(self, intention: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
+    def shared(self, payment_key: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
         """For each try of this intention that ended and may yet be mined: those of the coins that it would take away.
 
         A payment that spends one of them pays once, whichever transaction is mined.
         """
         found, held = [], set(coins)
-        for one in self._unended(intention):
+        for one in self._unended(payment_key):
             spent = self._coins(one)
             rivals = self._book.spenders(spent)
             if not any(rivals.values()):
@@ -179,28 +183,28 @@ class Payments:
                 found.append({coin for coin in held if coin in spent or coin.txid in after})
         return found
 
-    def note_offline(self, begun: Begun) -> None:
+    def note_offline(self, begun: PendingPayment) -> None:
         """An offline device is to sign it, which may take days."""
         with self._book.writing() as db:
             db.execute("INSERT OR IGNORE INTO offline VALUES (?)", (begun.number,))
 
-    def is_offline(self, begun: Begun) -> bool:
+    def is_offline(self, begun: PendingPayment) -> bool:
         """Whether that was noted."""
         return bool(self._book.rows("SELECT 1 FROM offline WHERE number = ?", begun.number))
 
-    def note_typed(self, begun: Begun, device: str, sats: int) -> None:
+    def note_typed(self, begun: PendingPayment, device: str, sats: int) -> None:
         """This device wants the payment made."""
         with self._book.writing() as db:
             db.execute(
                 "REPLACE INTO typed VALUES (?, ?, ?, ?)", (begun.number, device, sats, int(time.time()))
             )
 
-    def note_followed(self, begun: Begun) -> None:
+    def note_followed(self, begun: PendingPayment) -> None:
         """A command goes on with this payment. It may be given again, and must then find the same one."""
         with self._book.writing() as db:
             db.execute("REPLACE INTO followed VALUES (?)", (begun.number,))
 
-    def has_command(self, begun: Begun) -> bool:
+    def has_command(self, begun: PendingPayment) -> bool:
         """Whether a command here began it or went on with it."""
         query = "SELECT 1 FROM typed WHERE number = ? AND number NOT IN followed"
         return not self._book.rows(query, begun.number)
@@ -213,17 +217,17 @@ class Payments:
             for number, *rest in self._book.rows(query, State.CONFIRMED.value)
         ]
 
-    def last_paid_s(self, intention: str) -> int:
+    def last_paid_s(self, payment_key: str) -> int:
         """When a payment of this intention was last made that is in a block; 0 if none was."""
         query = "SELECT max(t.at_s) FROM payment JOIN tx t USING (txid) WHERE intention = ? AND height IS NOT NULL"
-        return int(self._book.rows(query, intention)[0][0] or 0)
+        return int(self._book.rows(query, payment_key)[0][0] or 0)
 
     @property
     def looked_at(self) -> int:
         """The number of the newest payment when `open` was last asked: what was decided then rests on it."""
         return self._looked_at
 
-    def unfinished(self) -> list[Begun]:
+    def unfinished(self) -> list[PendingPayment]:
         """Those that the network has not got yet, and that can still be made; the oldest first.
 
         One that its owner began to cancel is left out: only its own command may still send it.
@@ -233,7 +237,7 @@ class Payments:
         )
         found = self._those(query + " ORDER BY number", State.SIGNED.value, *_being_asked())
         replacements = self._book.rows("SELECT replaces, intention FROM payment WHERE replaces <> x''")
-        cancelled = {txid for txid, text in replacements if Intention.parse(text).purpose is Purpose.CANCEL}
+        cancelled = {txid for txid, text in replacements if PaymentKey.parse(text).purpose is Purpose.CANCEL}
         wanted = (one for one in found if one.txid not in cancelled)
         return [
             one
@@ -241,11 +245,11 @@ class Payments:
             if self._is_alive(one) and self._book.state(one.txid) is not OnChain.CONFIRMED
         ]
 
-    def of(self, txid: bytes) -> Begun | None:
+    def of(self, txid: bytes) -> PendingPayment | None:
         """The payment that this transaction makes, if it was begun here."""
         return next(self._those("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
 
-    def replacing(self, txid: bytes, *, cancels: bool) -> Begun | None:
+    def replacing(self, txid: bytes, *, cancels: bool) -> PendingPayment | None:
         """What was begun to bump or cancel a transaction, or is that transaction, and was not sent yet."""
         self._looked_at = self._newest()
         found = self._those(
@@ -258,16 +262,16 @@ class Payments:
     def _newest(self) -> int:
         return int(self._book.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])
 
-    def _unended(self, intention: str) -> Iterator[Begun]:
+    def _unended(self, payment_key: str) -> Iterator[PendingPayment]:
         """The newest first."""
         query = "SELECT * FROM payment WHERE intention = ? AND state <> ? ORDER BY number DESC"
-        return self._those(query, intention, State.CONFIRMED.value)
+        return self._those(query, payment_key, State.CONFIRMED.value)
 
-    def _those(self, query: str, *values: object) -> Iterator[Begun]:
-        for number, intention, made_s, psbt, txid, replaces, state, why in self._book.rows(query, *values):
-            yield Begun(number, intention, made_s, psbt, txid, replaces, State(state), why)
+    def _those(self, query: str, *values: object) -> Iterator[PendingPayment]:
+        for number, payment_key, made_s, psbt, txid, replaces, state, why in self._book.rows(query, *values):
+            yield PendingPayment(number, payment_key, made_s, psbt, txid, replaces, State(state), why)
 
-    def _coins(self, one: Begun) -> set[OutPoint]:
+    def _coins(self, one: PendingPayment) -> set[OutPoint]:
         rows = self._book.rows("SELECT txid, vout FROM promised WHERE number = ?", one.number)
         return {OutPoint(txid, vout) for txid, vout in rows}
 
@@ -291,4 +295,4 @@ class Payments:
 
 def _being_asked() -> tuple[str, int, int]:
     """The state of a request that lives, and since when it may have it: for an offline device, and otherwise."""
-    return State.ASKED.value, int(time.time()) - TRIP_S, int(time.time()) - ASKED_FOR_S
+    return State.ASKED.value, int(time.time()) - ROUND_TRIP_S, int(time.time()) - ASKED_FOR_S

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Struct
 
-from chain.connector import Dialer, is_onion
+from chain.connector import Connector, is_onion
 from cluster.errors import Misbehaviour, PeerError, Refused, UsageError, one_line
 from cluster.state_store.config import address_of
 from cluster.state_store.protocol import StoreUnavailable
@@ -21,7 +21,7 @@ from taproot.leaves import LEAF_VERSION
 from taproot.swaps import index_for, prove, refund_key
 
 if TYPE_CHECKING:
-    from cluster.state_store.http_connection import HttpLine
+    from cluster.state_store.http_connection import HttpConnection
 
 PATIENCE_S = 20.0
 MOST_BYTES = 64 * 1024
@@ -100,7 +100,7 @@ class _No(Struct):
 
 
 def ask_provider(
-    url: str, invoice: Invoice, wallet: PublicWallet, height: int, dialer: Dialer
+    url: str, invoice: Invoice, wallet: PublicWallet, height: int, connector: Connector
 ) -> tuple[Swap, int, str]:
     """Return a proven swap, the amount to lock, and the provider's id for it ("" if it gives no usable one).
 
@@ -114,7 +114,7 @@ def ask_provider(
     index = index_for(invoice)
     said = _asked(
         url,
-        dialer,
+        connector,
         {
             "from": "BTC",
             "to": "BTC",
@@ -154,10 +154,10 @@ def ask_provider(
     return swap, said.expected_amount, said.id if isinstance(said.id, str) and _ID.fullmatch(said.id) else ""
 
 
-def ask_status(url: str, last: Report, dialer: Dialer, timeout_s: float) -> Report:
+def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -> Report:
     """Return a swap's report with the provider's current status, or with the reason why there is none."""
     try:
-        with closing(_connection(url, dialer, timeout_s)) as connection:
+        with closing(_connection(url, connector, timeout_s)) as connection:
             code, body = connection.get(f"/v2/swap/{last.id}", MAX_STATUS_BYTES)
     except (StoreUnavailable, UsageError) as error:
         return replace(last, error=_bounded(str(error)))
@@ -181,8 +181,8 @@ def _bounded(text: str) -> str:
     return one_line(text[:MAX_TEXT])[:MAX_TEXT]
 
 
-def _connection(url: str, dialer: Dialer, timeout_s: float) -> HttpLine:
-    from cluster.state_store.http_connection import HttpLine
+def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnection:
+    from cluster.state_store.http_connection import HttpConnection
 
     try:
         parts = urlsplit(url)
@@ -195,16 +195,16 @@ def _connection(url: str, dialer: Dialer, timeout_s: float) -> HttpLine:
         raise UsageError(
             f"--provider {url[:80]}: write its https address, with a path if it has one"
         ) from None
-    return HttpLine(
+    return HttpConnection(
         replace(address, path=parts.path.rstrip("/").removesuffix("/v2")),
-        timeout_s=dialer.timeout_s(address.host, timeout_s),
-        connect=dialer.connect,
+        timeout_s=connector.timeout_s(address.host, timeout_s),
+        connect=connector.connect,
     )
 
 
-def _asked(url: str, dialer: Dialer, wish: dict[str, str]) -> _Offer:
+def _asked(url: str, connector: Connector, wish: dict[str, str]) -> _Offer:
     try:
-        with closing(_connection(url, dialer, PATIENCE_S)) as line:
+        with closing(_connection(url, connector, PATIENCE_S)) as line:
             headers = {"Content-Type": "application/json"}
             status, body = line.post("/v2/swap/submarine", msgspec.json.encode(wish), headers, MOST_BYTES)
     except StoreUnavailable as away:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from chain.source import ChainFault, Seen, Source
 from cluster.errors import UsageError
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.provider import Report
 from cluster.walletdb.states import OnChain, SwapState
 from taproot import CHANGE, Invoice, OutPoint, Swap, read_spend
@@ -57,7 +57,7 @@ class Offered:
 class Swaps:
     """See the module."""
 
-    def __init__(self, book: Book) -> None:
+    def __init__(self, book: WalletDb) -> None:
         self._book = book
         book.lay_out(_TABLES)
 
@@ -168,7 +168,7 @@ class Swaps:
             for seen in transactions:
                 if locked_by(seen, one) or not coins.isdisjoint(seen.spends):
                     coins |= locked_by(seen, one).keys()
-                    self.hear_claim(one, seen)
+                    self.receive_claim(one, seen)
                     related.append((height, seen))
         # One database transaction: a read that fails halfway must not leave a funded swap looking unfunded.
         with self._book.writing() as db:
@@ -194,9 +194,9 @@ class Swaps:
                         for _, transactions in source.blocks([one.script], height, height):
                             for seen in transactions:
                                 if seen.txid == txid:
-                                    self.hear_claim(one, seen)
+                                    self.receive_claim(one, seen)
 
-    def hear_claim(self, one: Offered, seen: Seen) -> bool:
+    def receive_claim(self, one: Offered, seen: Seen) -> bool:
         """Keep the preimage as the receipt, if this transaction shows it."""
         preimage = seen.raw and preimage_in(seen.raw, one.swap)
         if preimage:

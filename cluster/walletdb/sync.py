@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from chain.source import Progress, Source, Tip
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 
 _AT_ONCE = 1_000
 _SLACK_S = 2 * 24 * 3_600
 """A wallet's own clock may have been ahead when it was made, and so may a block's."""
 
 
-def follow(book: Book, source: Source, used: Sequence[int], since_s: int, progress: Progress) -> Tip:
+def follow(book: WalletDb, source: Source, used: Sequence[int], since_s: int, progress: Progress) -> Tip:
     """Read what is new; the tip then.
 
     Args:
@@ -44,7 +44,7 @@ def follow(book: Book, source: Source, used: Sequence[int], since_s: int, progre
     return tip
 
 
-def _read_missed(book: Book, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
+def _read_missed(book: WalletDb, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
     """Read blocks again in which the source lists a transaction that the wallet lacks.
 
     An Electrum server announces a block before the scripts that it changed, so a scan can come too early.
@@ -63,7 +63,7 @@ def _read_missed(book: Book, source: Source, used: Sequence[int], since_s: int, 
         tried.update(heights)
 
 
-def _read(book: Book, source: Source, used: Sequence[int], first: int, last: int) -> None:
+def _read(book: WalletDb, source: Source, used: Sequence[int], first: int, last: int) -> None:
     """These blocks; again for the further addresses that a coin in them lets us look for."""
     asked: set[bytes] = set()
     while True:

@@ -33,8 +33,8 @@ const world = {
   commit: (records, things) => journal.commit(plain(records), plain(things)),
   ask_table: (where, message) => table.ask(where, plain(message)),
   call: (where, path, message, greets) => call(where, path, plain(message), greets && greet),
-  dial: (where) => line.dial(where),
-  say: (message) => line.say(plain(message)),
+  connect: (where) => line.connect(where),
+  send: (message) => line.send(plain(message)),
   tell: (event, facts) => tell(event, JSON.parse(facts)),
 };
 

@@ -30,26 +30,26 @@ def short_wait(monkeypatch):
     monkeypatch.setattr("chain.broadcast.EVIDENCE_WAIT_S", 0.3)
 
 
-def dial(folder: Path, *peers: CorePeer) -> closing[Nodes]:
+def connect(folder: Path, *peers: CorePeer) -> closing[Nodes]:
     return closing(Nodes(folder / "headers", Network.REGTEST, [one.place for one in peers]))
 
 
 def test_greeting_headers_filters_and_blocks(tmp_path: Path) -> None:
-    with CorePeer(FEW) as one, CorePeer(FEW) as other, dial(tmp_path, one, other) as nodes:
+    with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         assert nodes.follow().height == 5
         assert [height for height, _ in nodes.blocks([OWN], 0, 5)] == [1]
 
 
 @pytest.mark.slow
 def test_what_both_nodes_took_counts_as_sent(tmp_path: Path) -> None:
-    with CorePeer(FEW) as one, CorePeer(FEW) as other, dial(tmp_path, one, other) as nodes:
+    with CorePeer(FEW) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         nodes.send(RAW)
         assert one.mempool == other.mempool == [TX.id]
 
 
 @pytest.mark.slow
 def test_the_line_still_works_after_sending(tmp_path: Path) -> None:
-    with CorePeer(FEW) as one, dial(tmp_path, one) as nodes:
+    with CorePeer(FEW) as one, connect(tmp_path, one) as nodes:
         nodes.send(RAW)
         assert nodes.follow().height == 5
 
@@ -58,7 +58,7 @@ def test_no_rate_is_proposed_that_both_nodes_said_they_drop(tmp_path: Path) -> N
     with (
         CorePeer(FEW, least_kvb=5_000, refuses=True) as one,
         CorePeer(FEW, least_kvb=5_000, refuses=True) as other,
-        dial(tmp_path, one, other) as nodes,
+        connect(tmp_path, one, other) as nodes,
     ):
         nodes.follow()
         assert nodes.rate() >= 5
@@ -69,19 +69,23 @@ def test_one_node_is_a_block_behind(tmp_path: Path) -> None:
         CorePeer(FEW) as one,
         CorePeer(FEW[:-1]) as late,
         CorePeer(FEW) as third,
-        dial(tmp_path, one, late, third) as nodes,
+        connect(tmp_path, one, late, third) as nodes,
     ):
         assert nodes.follow().height >= 4
 
 
 def test_the_first_node_is_pruned_and_the_second_has_the_block(tmp_path: Path) -> None:
-    with CorePeer(BLOCKS, pruned=True) as one, CorePeer(BLOCKS) as full, dial(tmp_path, one, full) as nodes:
+    with (
+        CorePeer(BLOCKS, pruned=True) as one,
+        CorePeer(BLOCKS) as full,
+        connect(tmp_path, one, full) as nodes,
+    ):
         nodes.follow()
         assert [height for height, _ in nodes.blocks([OWN], 0, 300)] == [1]
 
 
 def test_a_pruned_node_alone_is_called_so(tmp_path: Path) -> None:
-    with CorePeer(BLOCKS, pruned=True) as one, dial(tmp_path, one) as nodes:
+    with CorePeer(BLOCKS, pruned=True) as one, connect(tmp_path, one) as nodes:
         nodes.follow()
         with pytest.raises(ChainFault, match="pruned"):
             list(nodes.blocks([OWN], 0, 300))
@@ -92,14 +96,14 @@ def test_a_third_node_is_asked_for_a_block_that_two_have_pruned(tmp_path):
         CorePeer(BLOCKS, pruned=True) as one,
         CorePeer(BLOCKS, pruned=True) as other,
         CorePeer(BLOCKS) as full,
-        dial(tmp_path, one, other, full) as nodes,
+        connect(tmp_path, one, other, full) as nodes,
     ):
         nodes.follow()
         assert [height for height, _ in nodes.blocks([OWN], 0, 300)] == [1]
 
 
 def test_a_pruned_node_serves_every_block_that_is_asked_of_it(tmp_path):
-    with CorePeer(BLOCKS, pruned=True) as one, dial(tmp_path, one) as nodes:
+    with CorePeer(BLOCKS, pruned=True) as one, connect(tmp_path, one) as nodes:
         nodes.follow()
         assert len(list(nodes.blocks([OTHER], 13, 20))) == 8
         assert "pruned" in nodes.warnings()[0]
@@ -110,7 +114,7 @@ def test_a_pruned_node_serves_every_block_that_is_asked_of_it(tmp_path):
 def test_two_nodes_are_asked_up_to_their_common_tip(tmp_path, lag, late_first):
     with CorePeer(BLOCKS[:21]) as ahead, CorePeer(BLOCKS[: 21 - lag]) as late:
         peers = (late, ahead) if late_first else (ahead, late)
-        with dial(tmp_path, *peers) as nodes:
+        with connect(tmp_path, *peers) as nodes:
             assert nodes.follow().height == nodes.follow().height == 20 - lag
             assert len(list(nodes.blocks([OTHER], 0, 20 - lag))) == 19 - lag
             assert nodes.rate() == 0.1
@@ -122,14 +126,14 @@ def test_a_node_that_lags_is_replaced(tmp_path, lag):
         CorePeer(BLOCKS[: 21 - lag]) as late,
         CorePeer(BLOCKS[:21]) as one,
         CorePeer(BLOCKS[:21]) as spare,
-        dial(tmp_path, late, one, spare) as nodes,
+        connect(tmp_path, late, one, spare) as nodes,
     ):
         assert nodes.follow().height == 20
         assert str(late.place[1]) not in nodes.where
 
 
 def test_a_node_far_behind_does_not_freeze_the_wallet_in_silence(tmp_path):
-    with CorePeer(BLOCKS[:9]) as late, CorePeer(BLOCKS[:21]) as one, dial(tmp_path, late, one) as nodes:
+    with CorePeer(BLOCKS[:9]) as late, CorePeer(BLOCKS[:21]) as one, connect(tmp_path, late, one) as nodes:
         text = f"{late.place[1]}: it is more than 6 blocks behind"
         with pytest.raises(ChainFault, match=text):
             nodes.follow()
@@ -137,21 +141,21 @@ def test_a_node_far_behind_does_not_freeze_the_wallet_in_silence(tmp_path):
 
 def test_a_node_that_lags_takes_back_no_block_that_was_agreed_on(tmp_path):
     with CorePeer(FEW) as one, CorePeer(FEW) as other, CorePeer(FEW[:-1]) as late:
-        with dial(tmp_path, one, other) as nodes:
+        with connect(tmp_path, one, other) as nodes:
             nodes.follow()
-        with dial(tmp_path, late, one) as nodes:
+        with connect(tmp_path, late, one) as nodes:
             assert nodes.follow().height == 5
             assert [height for height, _ in nodes.blocks([OTHER], 5, 5)] == [5]
 
 
 def test_a_node_on_a_fork_of_equal_work_is_asked_up_to_the_fork(tmp_path):
     rival = with_block(FEW[:-1])
-    with CorePeer(FEW) as one, CorePeer(rival) as other, dial(tmp_path, one, other) as nodes:
+    with CorePeer(FEW) as one, CorePeer(rival) as other, connect(tmp_path, one, other) as nodes:
         assert nodes.follow().height == 4
 
 
 def test_a_new_connection_after_a_lost_one_is_greeted(tmp_path):
-    with CorePeer(FEW) as one, dial(tmp_path, one) as nodes:
+    with CorePeer(FEW) as one, connect(tmp_path, one) as nodes:
         one.disconnect()
         assert nodes.follow().height == 5
         one.disconnect()
@@ -169,7 +173,7 @@ def test_a_node_that_hangs_up_at_any_step_is_replaced(tmp_path, command):
         CorePeer(FEW) as bad,
         CorePeer(FEW) as one,
         CorePeer(FEW) as spare,
-        dial(tmp_path, bad, one, spare) as nodes,
+        connect(tmp_path, bad, one, spare) as nodes,
     ):
         bad.answers[command] = hang_up
         assert nodes.follow().height == 5
@@ -180,7 +184,7 @@ def test_what_both_nodes_dropped_in_silence_is_not_called_broadcast(tmp_path, sh
     with (
         CorePeer(FEW, least_kvb=5_000, refuses=True) as one,
         CorePeer(FEW, refuses=True) as other,
-        dial(tmp_path, one, other) as nodes,
+        connect(tmp_path, one, other) as nodes,
         pytest.raises(NoEvidence, match="feefilter is 5sat/vB"),
     ):
         nodes.send(RAW)
@@ -188,13 +192,13 @@ def test_what_both_nodes_dropped_in_silence_is_not_called_broadcast(tmp_path, sh
 
 @pytest.mark.slow
 def test_evidence_from_one_node_is_enough(tmp_path):
-    with CorePeer(FEW, refuses=True) as one, CorePeer(FEW) as other, dial(tmp_path, one, other) as nodes:
+    with CorePeer(FEW, refuses=True) as one, CorePeer(FEW) as other, connect(tmp_path, one, other) as nodes:
         nodes.send(RAW)
         assert (one.mempool, other.mempool) == ([], [TX.id])
 
 
 def test_a_node_that_takes_no_transactions_is_named(tmp_path):
-    with CorePeer(FEW, blocks_only=True) as one, dial(tmp_path, one) as nodes:
+    with CorePeer(FEW, blocks_only=True) as one, connect(tmp_path, one) as nodes:
         assert "takes no transactions" in nodes.warnings()[0]
         with pytest.raises(ChainFault, match=f"{one.place[1]} takes no transactions") as fault:
             nodes.send(RAW)
@@ -206,7 +210,7 @@ def test_the_transaction_goes_to_a_further_node_that_takes_it(tmp_path):
         CorePeer(FEW, blocks_only=True) as one,
         CorePeer(FEW, blocks_only=True) as other,
         PaperPeer(FEW) as relays,
-        dial(tmp_path, one, other, relays) as nodes,
+        connect(tmp_path, one, other, relays) as nodes,
     ):
         nodes.send(RAW)
         assert list(relays.accepted) == [TX.id]
@@ -214,7 +218,7 @@ def test_the_transaction_goes_to_a_further_node_that_takes_it(tmp_path):
 
 def test_an_announcement_is_evidence_and_other_transactions_are_none(tmp_path, short_wait):
     another = Tx(2, 0, TX.vin, [TxOut(999, OTHER)])
-    with PaperPeer(FEW) as peer, dial(tmp_path, peer) as nodes:
+    with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
         peer.answers["tx"] = lambda raw: [
             TxPayload(another, True),
             Inv([Inventory(InventoryType.MSG_TX, another.id)]),
@@ -228,9 +232,9 @@ def test_an_announcement_is_evidence_and_other_transactions_are_none(tmp_path, s
 def test_a_rejection_counts_only_if_every_node_gives_one(tmp_path, short_wait):
     with PaperPeer(FEW) as rejects, CorePeer(FEW, refuses=True) as silent:
         rejects.answers["tx"] = lambda raw: [Reject("tx", 0x10, "no\x1b[2J", TX.id)]
-        with dial(tmp_path, rejects, silent) as nodes, pytest.raises(NoEvidence, match="rejects it"):
+        with connect(tmp_path, rejects, silent) as nodes, pytest.raises(NoEvidence, match="rejects it"):
             nodes.send(RAW)
-        with dial(tmp_path, rejects) as nodes, pytest.raises(NotTaken) as fault:
+        with connect(tmp_path, rejects) as nodes, pytest.raises(NotTaken) as fault:
             nodes.send(RAW)
         assert str(fault.value).isprintable()
 
@@ -243,14 +247,14 @@ def test_a_fee_filter_raises_the_rate_only_so_far(tmp_path, filters_kvb, least_k
     with (
         CorePeer(FEW, least_kvb=filters_kvb[0]) as one,
         CorePeer(FEW, least_kvb=filters_kvb[1]) as other,
-        dial(tmp_path, one, other) as nodes,
+        connect(tmp_path, one, other) as nodes,
     ):
         nodes.follow()
         assert (nodes.least_rate_kvb(), nodes.rate()) == (least_kvb, rate)
 
 
 def test_a_peer_that_serves_the_transaction_at_once_does_not_keep_it_from_the_other(tmp_path):
-    with PaperPeer(FEW) as eager, PaperPeer(FEW) as slow, dial(tmp_path, eager, slow) as nodes:
+    with PaperPeer(FEW) as eager, PaperPeer(FEW) as slow, connect(tmp_path, eager, slow) as nodes:
         slow.answers["tx"] = lambda raw: threading.Event().wait(0.3) or ()
         nodes.send(RAW)
         assert TX.id in slow.accepted

@@ -16,7 +16,7 @@ from worlds.paper_peer import a_filter
 from worlds.reports import Reports
 from worlds.socks import proxy
 
-from chain.connector import Dialer
+from chain.connector import Connector
 from chain.core import Core, Login
 from chain.source import NoEvidence, NotTaken
 from taproot import Network
@@ -51,7 +51,7 @@ def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: i
             }
         return {"jsonrpc": "2.0", "id": one["id"], "result": acts[one["method"]](*one["params"])}
 
-    class Door(BaseHTTPRequestHandler):
+    class Gateway(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             said = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             body = json.dumps([*map(answer, said)] if isinstance(said, list) else answer(said)).encode()
@@ -63,7 +63,7 @@ def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: i
         def log_message(self, *words: object) -> None:
             """Say nothing."""
 
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Door)
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
     server.handle_error = lambda *what: None  # the client hangs up on what it finds too large
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
@@ -130,7 +130,7 @@ def test_an_onion_service_is_reached_through_the_proxy(tmp_path):
     with (
         rpc() as url,
         proxy({name: int(url.rpartition(":")[2])}) as tor,
-        connect(tmp_path, f"http://{name}:8332", dialer=Dialer(tor.where)) as core,
+        connect(tmp_path, f"http://{name}:8332", connector=Connector(tor.where)) as core,
     ):
         assert core.follow().height == 200
         assert set(tor.asked) == {f"{name}:8332"}

@@ -12,7 +12,7 @@ from worlds.paper_peer import with_block
 from chain.agreeing import Agreeing
 from chain.electrum import Electrum
 from chain.nodes import Nodes
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
@@ -73,13 +73,13 @@ class Line:
             case "transaction.get_merkle":
                 return {"pos": 1, "merkle": [b[p[1]].transactions[0].id.hex()]}
 
-    def say(self, data):
+    def send(self, data):
         for asked in map(json.loads, data.splitlines()):
             self.out.append(
                 json.dumps({"id": asked["id"], "result": self.answer(asked["method"], asked["params"])})
             )
 
-    def hear(self, end):
+    def receive(self, end):
         return self.out.pop(0)
 
     def is_quiet(self, s):
@@ -95,7 +95,7 @@ def sync(book, source):
 
 def test_a_late_deposit_that_was_spent_meanwhile_is_not_counted(tmp_path):
     line = Line(a_long_chain([OTHER] * 3))
-    with closing(Book(tmp_path / "coins", WALLET)) as book:
+    with closing(WalletDb(tmp_path / "coins", WALLET)) as book:
         with closing(Electrum(tmp_path / "h", Network.REGTEST, line)) as source:
             sync(book, source)
             line.blocks = with_block(line.blocks, DEPOSIT)
@@ -111,7 +111,7 @@ def test_a_late_deposit_that_was_spent_meanwhile_is_not_counted(tmp_path):
 def test_a_late_notification_is_no_disagreement(tmp_path):
     before = a_long_chain([OTHER] * 3)
     after, line = with_block(before, DEPOSIT), Line(before)
-    with CorePeer(after) as peer, closing(Book(tmp_path / "coins", WALLET)) as book:
+    with CorePeer(after) as peer, closing(WalletDb(tmp_path / "coins", WALLET)) as book:
         peer.blocks = before
         with closing(
             Agreeing(

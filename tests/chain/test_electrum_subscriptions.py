@@ -16,8 +16,8 @@ from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
 
 from chain.electrum import Electrum
-from chain.wire import TextLine
-from cluster.walletdb.database import Book
+from chain.wire import TextConnection
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
@@ -30,23 +30,23 @@ KEY = PublicKey.from_secret(b"\x07" * 32).format()
 WALLET = PublicWallet.of_key(Network.REGTEST, KEY, bytes(32))
 
 
-class CountingLine(TextLine):
+class CountingLine(TextConnection):
     """Counts the requests by method. While `held` is a list, notifications about scripts are kept in it."""
 
     def __init__(self, port):
         super().__init__("127.0.0.1", port, secure=False)
         self.asked, self.held, self._released = Counter(), None, []
 
-    def say(self, data):
+    def send(self, data):
         self.asked.update(
             json.loads(line)["method"].rpartition("blockchain.")[2] for line in data.splitlines()
         )
-        super().say(data)
+        super().send(data)
 
-    def hear(self, end):
+    def receive(self, end):
         if self._released:
             return self._released.pop(0)
-        line = super().hear(end)
+        line = super().receive(end)
         if self.held is not None and json.loads(line).get("method") == "blockchain.scripthash.subscribe":
             self.held.append(line)
             return b'{"id": -1}'
@@ -79,7 +79,7 @@ def test_a_block_costs_a_few_requests(network, tmp_path):
     node, port = network
     line = CountingLine(port)
     with (
-        closing(Book(tmp_path / "coins", WALLET)) as book,
+        closing(WalletDb(tmp_path / "coins", WALLET)) as book,
         closing(Electrum(tmp_path / "h", Network.REGTEST, line)) as source,
     ):
         sync_until(book, source, lambda: book.height == node("getblockcount"))
@@ -106,7 +106,7 @@ def test_a_deposit_whose_notification_comes_after_its_block_is_found(network, tm
     wallet = PublicWallet.of_key(Network.REGTEST, KEY, bytes([1 + reconnects]) * 32, gap_limit=5)
     line = CountingLine(port)
     with (
-        closing(Book(tmp_path / "coins", wallet)) as book,
+        closing(WalletDb(tmp_path / "coins", wallet)) as book,
         closing(Electrum(tmp_path / "h", Network.REGTEST, line)) as source,
     ):
         sync_until(book, source, lambda: book.height == node("getblockcount"))

@@ -8,7 +8,7 @@ from coincurve import PublicKey
 from worlds.btcd import Btcd, program
 from worlds.socks import proxy
 
-from chain.connection import PORTS, Line
+from chain.connection import PORTS, PeerConnection
 from chain.headers import Headers
 from taproot import Network, PublicWallet, WalletPath
 
@@ -26,7 +26,7 @@ def test_magic_genesis_block_addresses_and_port(network, tmp_path):
             tmp_path / "btcd", network=network.value, more=[f"--onion={tor.where}", f"--connect={ONION}"]
         ) as node,
     ):
-        with closing(Line("127.0.0.1", node.port, network)) as line:
+        with closing(PeerConnection("127.0.0.1", node.port, network)) as line:
             assert (line.has_filters, line.is_pruned, line.takes_no_transactions) == (True, False, "")
         if network is not Network.MAINNET:  # which starts later: test_real_headers.py
             assert Headers(tmp_path / "headers", network).hash_at(0).hex() == node("getblockhash", 0)

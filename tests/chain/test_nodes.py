@@ -14,13 +14,13 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import PaperPeer, a_chain
 from worlds.reports import Reports
 
-from chain.connection import Line
+from chain.connection import PeerConnection
 from chain.nodes import Nodes
 from chain.source import ChainFault
 from cluster.errors import StateError
-from cluster.walletdb.backend_config import NodePlace
+from cluster.walletdb.backend_config import NodeBackend
 from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
@@ -32,13 +32,13 @@ BLOCKS = a_chain([OTHER, OWN, OTHER, OWN, OTHER])
 
 
 @pytest.fixture
-def book(tmp_path: Path) -> Iterator[Book]:
-    made = Book(tmp_path / "coins.sqlite3", WALLET)
+def book(tmp_path: Path) -> Iterator[WalletDb]:
+    made = WalletDb(tmp_path / "coins.sqlite3", WALLET)
     yield made
     made.close()
 
 
-def held(book: Book, *peers: PaperPeer) -> list[int]:
+def held(book: WalletDb, *peers: PaperPeer) -> list[int]:
     """Follow what these nodes say; the heights of the coins then."""
     nodes = Nodes(book.file.with_name("headers"), Network.REGTEST, [one.place for one in peers])
     try:
@@ -48,24 +48,24 @@ def held(book: Book, *peers: PaperPeer) -> list[int]:
     return [one.height for one in book.coins()]
 
 
-def test_coins_are_found_by_filters(book: Book) -> None:
+def test_coins_are_found_by_filters(book: WalletDb) -> None:
     with PaperPeer(BLOCKS) as honest, PaperPeer(BLOCKS) as other:
         assert held(book, honest, other) == [2, 4]
 
 
-def test_a_payment_that_one_node_hid_is_found_with_honest_ones(book: Book) -> None:
+def test_a_payment_that_one_node_hid_is_found_with_honest_ones(book: WalletDb) -> None:
     with PaperPeer(BLOCKS, hidden=[2]) as liar, PaperPeer(BLOCKS) as honest, PaperPeer(BLOCKS) as other:
         assert held(book, liar) == [4]
         assert held(book, honest, other) == [2, 4]
 
 
-def test_what_one_node_made_up_does_not_lock_out_honest_ones(book: Book) -> None:
+def test_what_one_node_made_up_does_not_lock_out_honest_ones(book: WalletDb) -> None:
     with PaperPeer(BLOCKS[:4], hidden=[2]) as liar, PaperPeer(BLOCKS) as honest:
         assert held(book, liar) == []
         assert held(book, honest) == [2, 4]
 
 
-def test_two_nodes_must_agree_and_both_must_be_there(book: Book) -> None:
+def test_two_nodes_must_agree_and_both_must_be_there(book: WalletDb) -> None:
     with PaperPeer(BLOCKS, hidden=[2]) as liar, PaperPeer(BLOCKS) as honest:
         for pair in ((liar, honest), (honest, liar)):
             with pytest.raises(ChainFault, match="do not agree"):
@@ -77,7 +77,7 @@ def test_two_nodes_must_agree_and_both_must_be_there(book: Book) -> None:
 def test_a_node_that_never_falls_silent_is_not_heard_for_ever() -> None:
     with PaperPeer(BLOCKS) as peer:
         peer.answers["getheaders"] = lambda asked: repeat(Verack())
-        line = Line(*peer.place, Network.REGTEST, wait_s=0.5)
+        line = PeerConnection(*peer.place, Network.REGTEST, wait_s=0.5)
         with pytest.raises(ChainFault, match="time"):
             line.ask(GetHeaders(70016, [bytes(32)]), "headers", Headers.parse)
         line.close()
@@ -96,21 +96,21 @@ def test_a_node_that_refuses_again_and_again_is_not_heard_for_ever(
         nodes.close()
 
 
-def test_each_filter_is_fetched_once_although_coins_move_the_gap(book: Book) -> None:
+def test_each_filter_is_fetched_once_although_coins_move_the_gap(book: WalletDb) -> None:
     blocks = a_chain([WALLET.script(WalletPath(0, index)) for index in (12, 8, 4)])
     with PaperPeer(blocks) as peer:
         assert held(book, peer) == [1, 2, 3]
         assert peer.asked.count("getcfilters") == 1
 
 
-def test_a_wrong_filter_is_fetched_from_the_other_node(book: Book) -> None:
+def test_a_wrong_filter_is_fetched_from_the_other_node(book: WalletDb) -> None:
     with PaperPeer(BLOCKS) as liar, PaperPeer(BLOCKS) as honest:
         liar.filters = PaperPeer(BLOCKS, hidden=[2]).filters
         liar.answers["getcfheaders"] = honest._getcfheaders
         assert held(book, liar, honest) == [2, 4]
 
 
-def test_a_long_sync_reports_each_step(book: Book, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_long_sync_reports_each_step(book: WalletDb, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("chain.nodes.HEADS_AT_ONCE", 2)
     reports, blocks = Reports(), a_long_chain([OTHER] * 240)
     with CorePeer(blocks) as peer:
@@ -131,7 +131,7 @@ def test_a_node_of_another_network_is_named(tmp_path: Path) -> None:
 def test_a_damaged_file_of_headers_is_named(tmp_path: Path) -> None:
     (tmp_path / "headers").write_bytes(b"no database" * 99)
     with PaperPeer(BLOCKS) as peer, pytest.raises(StateError, match="delete it"):
-        reach(tmp_path / "headers", "regtest", [NodePlace(f"127.0.0.1:{peer.place[1]}")])
+        reach(tmp_path / "headers", "regtest", [NodeBackend(f"127.0.0.1:{peer.place[1]}")])
 
 
 def test_the_rate_is_that_of_the_middle_block(tmp_path: Path) -> None:

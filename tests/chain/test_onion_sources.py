@@ -11,10 +11,10 @@ from worlds.ports import free_port
 from worlds.socks import proxy
 
 from chain.announced import Announcements
-from chain.connector import TOR, Dialer
+from chain.connector import TOR, Connector
 from chain.seeds import SEEDS
 from chain.source import ChainFault
-from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from cluster.walletdb.backends import reach
 from taproot import Network
 
@@ -41,9 +41,9 @@ def no_names_are_resolved(monkeypatch):
 def backends(host, folder: Path):
     (folder / "cookie").write_text("__cookie__:secret")
     return {
-        "node": NodePlace(host),
-        "electrum": ElectrumPlace(host, 50001, secure=False),
-        "core": CorePlace(f"http://{host}:8332", folder / "cookie"),
+        "node": NodeBackend(host),
+        "electrum": ElectrumBackend(host, 50001, secure=False),
+        "core": CoreBackend(f"http://{host}:8332", folder / "cookie"),
     }
 
 
@@ -66,10 +66,10 @@ def test_every_kind_of_backend_uses_the_socks_setting(kind, host, tmp_path):
 def test_sync_broadcast_and_announcements_go_through_the_proxy(tmp_path):
     tx = Tx(2, 0, [TxIn(OutPoint(b"\x01" * 32, 0))], [TxOut(1_000, SCRIPT)])
     with PaperPeer(a_chain([SCRIPT])) as peer, proxy({NAME: peer.place[1]}) as tor:
-        with closing(reach(tmp_path / "headers", "regtest", [NodePlace(NAME)], tor.where)) as source:
+        with closing(reach(tmp_path / "headers", "regtest", [NodeBackend(NAME)], tor.where)) as source:
             assert source.follow().height == 1
             source.send(tx.serialize(include_witness=True))
-        Announcements(Network.REGTEST, [(NAME, 18444)], Dialer(tor.where)).close()
+        Announcements(Network.REGTEST, [(NAME, 18444)], Connector(tor.where)).close()
     assert tor.asked == [f"{NAME}:18444"] * 3
 
 
@@ -86,11 +86,11 @@ def test_public_nodes_are_found_through_the_proxy(tmp_path):
     "host", ["127.0.0.1", "::1", "localhost", "192.168.1.5", "100.64.0.7", "umbrel.local", "nas"]
 )
 def test_the_local_network_is_reached_directly(host):
-    assert Dialer("127.0.0.1:9").proxy_for(host) == ""
+    assert Connector("127.0.0.1:9").proxy_for(host) == ""
 
 
 def test_without_the_setting_only_onion_names_need_tor():
-    assert [Dialer().proxy_for(host) for host in (NAME, f"{NAME[:-6]}\uff0eonion", "node.example")] == [
+    assert [Connector().proxy_for(host) for host in (NAME, f"{NAME[:-6]}\uff0eonion", "node.example")] == [
         TOR,
         TOR,
         "",

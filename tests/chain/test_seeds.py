@@ -5,7 +5,7 @@ from itertools import islice
 
 import pytest
 
-from chain.connector import Dialer
+from chain.connector import Connector
 from chain.discovery import same_netgroup
 from chain.seeds import SEEDS, found
 from taproot import Network
@@ -48,7 +48,7 @@ def test_a_seed_cannot_point_into_the_local_network(asked, monkeypatch):
 
 
 def test_with_a_proxy_no_seed_reaches_the_resolver(asked):
-    places = set(found(Network.SIGNET, Dialer("127.0.0.1:9")))
+    places = set(found(Network.SIGNET, Connector("127.0.0.1:9")))
     assert places == {(f"x49.{seed}", 38333) for seed in SEEDS[Network.SIGNET]}
     assert asked == []
 

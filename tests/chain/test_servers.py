@@ -16,9 +16,9 @@ from worlds.electrumx import ElectrumX, server
 
 from chain.agreeing import Agreeing
 from chain.source import ChainFault, Disagreement, NotTaken, Source
-from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
@@ -43,17 +43,17 @@ def core(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CoreDouble]:
 
 
 @pytest.fixture(scope="module")
-def electrum(core: CoreDouble, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ElectrumPlace]:
+def electrum(core: CoreDouble, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ElectrumBackend]:
     with ElectrumX(tmp_path_factory.mktemp("server") / "x", core) as made:
-        yield ElectrumPlace("127.0.0.1", made.port, secure=False)
+        yield ElectrumBackend("127.0.0.1", made.port, secure=False)
 
 
 @pytest.fixture
-def rpc(core: CoreDouble, tmp_path: Path) -> CorePlace:
+def rpc(core: CoreDouble, tmp_path: Path) -> CoreBackend:
     file = tmp_path / "password"
     file.write_text("u:p\n")
     file.chmod(0o600)
-    return CorePlace(f"http://127.0.0.1:{core.port}", password_file=file)
+    return CoreBackend(f"http://127.0.0.1:{core.port}", password_file=file)
 
 
 @pytest.fixture(params=["electrum", "rpc"])
@@ -64,8 +64,8 @@ def source(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Source]:
 
 
 @pytest.fixture
-def book(tmp_path: Path) -> Iterator[Book]:
-    made = Book(tmp_path / "coins.sqlite3", WALLET)
+def book(tmp_path: Path) -> Iterator[WalletDb]:
+    made = WalletDb(tmp_path / "coins.sqlite3", WALLET)
     yield made
     made.close()
 
@@ -83,13 +83,13 @@ def caught_up(source: Source, core: CoreDouble) -> None:
     raise AssertionError("it never heard of the newest block")
 
 
-def heights(book: Book, source: Source) -> list[int]:
+def heights(book: WalletDb, source: Source) -> list[int]:
     follow(book, source, (0, 0), 0, lambda done, of: None)
     return [one.height for one in book.coins()]
 
 
 def test_coins_are_found_and_a_reorganisation_is_followed(
-    book: Book, source: Source, core: CoreDouble
+    book: WalletDb, source: Source, core: CoreDouble
 ) -> None:
     caught_up(source, core)
     tip = core.node("getblockcount")
@@ -136,7 +136,7 @@ def test_what_the_network_refuses_is_said_with_its_reason(source: Source, core: 
 
 
 def test_a_pruned_node_knows_the_coins_that_are_left(
-    book: Book, rpc: CorePlace, core: CoreDouble, tmp_path: Path
+    book: WalletDb, rpc: CoreBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     core.prune_height = 60
     source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
@@ -150,7 +150,7 @@ def test_a_pruned_node_knows_the_coins_that_are_left(
 
 
 def test_without_an_index_of_filters_all_blocks_are_read(
-    book: Book, rpc: CorePlace, core: CoreDouble, tmp_path: Path
+    book: WalletDb, rpc: CoreBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     core.has_filters = False
     source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
@@ -162,9 +162,9 @@ def test_without_an_index_of_filters_all_blocks_are_read(
 
 
 def test_several_sources_must_agree(
-    book: Book, rpc: CorePlace, electrum: ElectrumPlace, core: CoreDouble, tmp_path: Path
+    book: WalletDb, rpc: CoreBackend, electrum: ElectrumBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
-    places = [NodePlace(core.node.where), electrum, rpc]
+    places = [NodeBackend(core.node.where), electrum, rpc]
     source = reach(tmp_path / "headers.sqlite3", "regtest", places)
     try:
         caught_up(source, core)
@@ -176,19 +176,19 @@ def test_several_sources_must_agree(
 def test_the_cookie_opens_it_and_nothing_else_does(core: CoreDouble, tmp_path: Path) -> None:
     url, cookie, headers = f"http://127.0.0.1:{core.port}", tmp_path / ".cookie", tmp_path / "headers.sqlite3"
     with pytest.raises(ChainFault, match="no cookie file"):
-        reach(headers, "regtest", [CorePlace(url, cookie)])
+        reach(headers, "regtest", [CoreBackend(url, cookie)])
     cookie.write_text(COOKIE)
-    source = reach(headers, "regtest", [CorePlace(url, cookie)])
+    source = reach(headers, "regtest", [CoreBackend(url, cookie)])
     assert source.follow().height == core.node("getblockcount")
     source.close()
     cookie.write_text("__cookie__:of-yesterday")
     with pytest.raises(ChainFault, match="wrong user, password or cookie") as fault:
-        reach(headers, "regtest", [CorePlace(url, cookie)])
+        reach(headers, "regtest", [CoreBackend(url, cookie)])
     assert "yesterday" not in str(fault.value)
 
 
 def test_one_that_hides_a_payment_is_noticed(
-    book: Book, rpc: CorePlace, electrum: ElectrumPlace, core: CoreDouble, tmp_path: Path
+    book: WalletDb, rpc: CoreBackend, electrum: ElectrumBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc, electrum])
     caught_up(source, core)

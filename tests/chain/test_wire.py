@@ -20,7 +20,7 @@ from cryptography.x509.oid import NameOID
 
 from chain.electrum import Electrum
 from chain.source import ChainFault
-from chain.wire import TextLine
+from chain.wire import TextConnection
 from taproot import Network
 
 
@@ -64,13 +64,13 @@ def certified(tmp_path: Path) -> tuple[ssl.SSLContext, bytes]:
 def test_only_the_certificate_that_was_named_is_taken(certified: tuple[ssl.SSLContext, bytes]) -> None:
     context, pin = certified
     with served(lambda line: line.sendall(b"hello\n"), context) as port:
-        line = TextLine("127.0.0.1", port, secure=True, pinned=pin)
-        assert line.hear(time.monotonic() + 5) == b"hello"
+        line = TextConnection("127.0.0.1", port, secure=True, pinned=pin)
+        assert line.receive(time.monotonic() + 5) == b"hello"
         line.close()
         with pytest.raises(ChainFault, match=pin.hex()):
-            TextLine("127.0.0.1", port, secure=True, pinned=bytes(32))
+            TextConnection("127.0.0.1", port, secure=True, pinned=bytes(32))
         with pytest.raises(ChainFault, match="nobody vouches"):
-            TextLine("127.0.0.1", port, secure=True)
+            TextConnection("127.0.0.1", port, secure=True)
 
 
 def test_a_server_without_tls_is_named_as_such() -> None:
@@ -78,7 +78,7 @@ def test_a_server_without_tls_is_named_as_such() -> None:
         served(lambda line: line.sendall(b"hello, plainly\n")) as port,
         pytest.raises(ChainFault, match="tcp://"),
     ):
-        TextLine("127.0.0.1", port, secure=True)
+        TextConnection("127.0.0.1", port, secure=True)
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,9 @@ def test_nonsense_is_a_fault_of_the_source(said: bytes, tmp_path: Path) -> None:
         line.close()
 
     def ask(port: int) -> None:
-        Electrum(tmp_path / "headers", Network.REGTEST, TextLine("127.0.0.1", port, secure=False)).follow()
+        Electrum(
+            tmp_path / "headers", Network.REGTEST, TextConnection("127.0.0.1", port, secure=False)
+        ).follow()
 
     with served(answer) as port, pytest.raises(ChainFault):
         ask(port)

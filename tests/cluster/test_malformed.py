@@ -30,7 +30,7 @@ from worlds.world import World
 from assent.cli.psbt_files import _decoded
 from cluster.errors import StateError, WrongPassphrase
 from cluster.keys import sealed
-from cluster.messages.codec import SIGNATURE_DOMAIN, BadLetter, encode, open_letter
+from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_message
 from cluster.records.journal import read
 from cluster.records.log import Head, Record
 from cluster.roster.file import read_roster_file, write_roster_file
@@ -77,7 +77,7 @@ NASTY = (
 
 
 @dataclass(frozen=True)
-class Door:
+class Parser:
     """Something that reads bytes from outside: good ones, the reader, and what it may raise."""
 
     good: tuple[bytes, ...]
@@ -137,27 +137,27 @@ def staged() -> tuple[World, Wallet, list[tuple[str, bytes]]]:
     return world, wallet, said
 
 
-def letter_door() -> Door:
+def letter_door() -> Parser:
     """Genuinely signed by their sender: the reader sees what the signature lets through."""
     world, _, said = staged()
-    by_kind = {msgspec.msgpack.decode(letter)[0][1]: (sender, letter) for sender, letter in said}
+    by_kind = {msgspec.msgpack.decode(message)[0][1]: (sender, message) for sender, message in said}
     seats = {seat.identity.public: seat.identity for seat in world.seats.values()}
 
-    def open_signed(letter: bytes) -> object:
-        named = [public for public in seats if public in letter]  # the sender stands before the addressee
-        identity = seats[min(named, key=letter.index)] if named else world.seats["coord"].identity
-        return open_letter(letter, identity.sign(SIGNATURE_DOMAIN + letter), identity.public)
+    def open_signed(message: bytes) -> object:
+        named = [public for public in seats if public in message]  # the sender stands before the addressee
+        identity = seats[min(named, key=message.index)] if named else world.seats["coord"].identity
+        return open_message(message, identity.sign(SIGNATURE_DOMAIN + message), identity.public)
 
-    return Door(tuple(letter for _, letter in by_kind.values()), open_signed, (BadLetter,))
+    return Parser(tuple(message for _, message in by_kind.values()), open_signed, (BadMessage,))
 
 
-def psbt_door() -> Door:
+def psbt_door() -> Parser:
     _, wallet, _ = staged()
     good = tuple(payment(wallet, coins=n) for n in (1, 2, 5))
-    return Door(good, lambda data: read_spend(data, wallet.public), (PsbtRefused,))
+    return Parser(good, lambda data: read_spend(data, wallet.public), (PsbtRefused,))
 
 
-def brought_psbt_door() -> Door:
+def brought_psbt_door() -> Parser:
     """A PSBT as a person brings it, with previous transactions, in any form."""
     signer = LoneSigner("brought")
     payments = [Payment(b"\x6a", 199_000)]
@@ -174,10 +174,10 @@ def brought_psbt_door() -> Door:
         b'{"psbt": "%s", "fee": 0.1}' % text,
         text.decode().encode("utf-16"),
     )
-    return Door(good, read_brought, (PsbtRefused, ValueError))
+    return Parser(good, read_brought, (PsbtRefused, ValueError))
 
 
-def descriptor_door() -> Door:
+def descriptor_door() -> Parser:
     wallet = LoneSigner("brought").wallet
     halves = [wallet.descriptor(branch=branch) for branch in (0, 1)]
     listed = [{"desc": half, "active": True, "internal": bool(branch)} for branch, half in enumerate(halves)]
@@ -186,10 +186,10 @@ def descriptor_door() -> Door:
     def read_descriptors(data: bytes) -> object:
         return same_wallet(wallet, unwrapped(data).decode())
 
-    return Door(tuple(map(str.encode, texts)), read_descriptors, (ValueError,))
+    return Parser(tuple(map(str.encode, texts)), read_descriptors, (ValueError,))
 
 
-def policy_door() -> Door:
+def policy_door() -> Parser:
     """The shipped profiles that stand alone."""
     texts = [path.read_bytes() for path in sorted(CONFIGS.rglob("*.yaml"))]
     good = tuple(text for text in texts if b"\nschema:" in text and b"\nextends:" not in text)
@@ -197,21 +197,21 @@ def policy_door() -> Door:
     def load(data: bytes) -> object:
         return profile_of_text(data.decode())
 
-    return Door(good, load, (SettingsError, UnicodeDecodeError))
+    return Parser(good, load, (SettingsError, UnicodeDecodeError))
 
 
-def roster_door() -> Door:
+def roster_door() -> Parser:
     world, _, _ = staged()
-    return Door((write_roster_file(world.roster),), read_roster_file, (RosterError,))
+    return Parser((write_roster_file(world.roster),), read_roster_file, (RosterError,))
 
 
-def public_part_door() -> Door:
+def public_part_door() -> Parser:
     """A roster's file is none, but much like one."""
     world, _, _ = staged()
-    return Door((write_roster_file(world.roster),), read_public_part, (RosterError,))
+    return Parser((write_roster_file(world.roster),), read_public_part, (RosterError,))
 
 
-def sealed_door() -> Door:
+def sealed_door() -> Parser:
     """With the checksum made to fit, since anybody can; the key derivation itself is not what is tried."""
     salt, nonce = bytes(sealed.SALT_BYTES), bytes(sealed.NONCE_BYTES)
     made = sealed.seal(b"seed" * 8, b"pass", purpose="seed", salt=salt, nonce=nonce, cost=sealed.MINIMUM_COST)
@@ -222,31 +222,33 @@ def sealed_door() -> Door:
         body = data[:-8]
         return sealed.unseal(body + sealed._checksum(body), b"pass", purpose="seed")
 
-    return Door((made,), unseal, (StateError, WrongPassphrase))
+    return Parser((made,), unseal, (StateError, WrongPassphrase))
 
 
-def sealed_record_door() -> Door:
+def sealed_record_door() -> Parser:
     """What a node seals for itself, with its vault."""
     world, wallet, _ = staged()
     vault = world.seats["node0"].vault
     assert vault is not None
     good = vault.seal(wallet.wallet_id, wallet.recovery_data, bytes(32))
-    return Door((good,), lambda data: vault.unseal(wallet.wallet_id, data), (ValueError,))
+    return Parser((good,), lambda data: vault.unseal(wallet.wallet_id, data), (ValueError,))
 
 
-def recovery_door() -> Door:
+def recovery_door() -> Parser:
     _, wallet, _ = staged()
-    return Door((wallet.recovery_data,), lambda data: read_wallet(wallet.charter, data, {}), (KeygenTrouble,))
+    return Parser(
+        (wallet.recovery_data,), lambda data: read_wallet(wallet.charter, data, {}), (KeygenTrouble,)
+    )
 
 
-def backup_door() -> Door:
+def backup_door() -> Parser:
     world, wallet, _ = staged()
     acks = next(iter(world.client.keygen.values())).acks
     made = write_backup(Backup(1, encode(world.roster), encode(wallet.charter), wallet.recovery_data, acks))
-    return Door((made,), read_backup, (BackupError,))
+    return Parser((made,), read_backup, (BackupError,))
 
 
-def record_door() -> Door:
+def record_door() -> Parser:
     """The body of every kind of record that a node has written, under any kind."""
     world, _, _ = staged()
     records = {r.kind: r for name in ("node0", "coord") for r in world.seats[name].disk}
@@ -258,10 +260,10 @@ def record_door() -> Door:
                 read(Record(kind, bytes(32), data))
         return read(Record(kinds[-1], bytes(32), data))
 
-    return Door(tuple(records[kind].body for kind in kinds), read_as_any, (ValueError,))
+    return Parser(tuple(records[kind].body for kind in kinds), read_as_any, (ValueError,))
 
 
-def store_reply_door() -> Door:
+def store_reply_door() -> Parser:
     """A body that a VSS server answers with, read as each of its messages."""
     page = b"".join(blob(1, item(key, 3)) for key in ("k", "l")) + blob(2, b"next") + number(3, 7)
     good = (blob(2, item("k", 3, b"value")), page, number(1, 4) + blob(2, b"no such key"))
@@ -272,14 +274,14 @@ def store_reply_door() -> Door:
                 read_one(data)
         return vss_messages.read_error(data)
 
-    return Door(good, read_as_any, (vss_messages.BadReply,))
+    return Parser(good, read_as_any, (vss_messages.BadReply,))
 
 
-def store_object_door() -> Door:
+def store_object_door() -> Parser:
     """What a store keeps for a node: its head and its batches, under the right key and as the store gave them."""
     _, _, said = staged()
     sealer = Sealer("store", b"s" * 32, b"n" * 32)
-    records = [Record("kept", bytes(32), letter) for _, letter in said[:3]]
+    records = [Record("kept", bytes(32), message) for _, message in said[:3]]
     ((batch, _),), after = Position().after(records)
     head = StoreHead(bytes(32), 0, 1, 1, after.end.height, after.end.hash, 1)
     whole = {batch_role(0): encode(batch), HEAD_ROLE: encode(head)}
@@ -288,7 +290,7 @@ def store_object_door() -> Door:
 
     def batches_with(changed: dict[bytes, bytes]) -> list[Batch]:
         held = {sealer.name(role): value for role, value in (good | changed).items()}
-        store = Shelf({name: KeyValue(name, 1, value) for name, value in held.items()})
+        store = RequestStore({name: KeyValue(name, 1, value) for name, value in held.items()})
         with suppress(StoreFault):
             look(store, sealer, Head(1, bytes(32)))
         taken: list[Batch] = []
@@ -303,11 +305,11 @@ def store_object_door() -> Door:
         raise StoreFault(Code.DAMAGED, "read, and never for another chain")
 
     assert batches_with({}) == [batch]
-    return Door(tuple(whole.values()), read_all, (StoreFault,))
+    return Parser(tuple(whole.values()), read_all, (StoreFault,))
 
 
 @dataclass(frozen=True)
-class Shelf:
+class RequestStore:
     """A store that holds what a test put there and takes nothing."""
 
     kept: dict[str, KeyValue]
@@ -331,7 +333,7 @@ class Shelf:
         pass
 
 
-DOORS: dict[str, Callable[[], Door]] = {
+DOORS: dict[str, Callable[[], Parser]] = {
     "letter": letter_door,
     "psbt": psbt_door,
     "brought psbt": brought_psbt_door,
@@ -397,17 +399,17 @@ def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
     server, member = bytes([1]) * 32, bytes([2]) * 32
     endpoint = CoordinatorEndpoint("tcp://127.0.0.1:*", server, {public_of(member): "home"})
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-    mouth = context.socket(zmq.DEALER)
-    mouth.setsockopt(zmq.CURVE_SERVERKEY, public_of(server))
-    mouth.setsockopt(zmq.CURVE_SECRETKEY, member)
-    mouth.setsockopt(zmq.CURVE_PUBLICKEY, public_of(member))
-    mouth.connect(endpoint.address)
+    message_signer = context.socket(zmq.DEALER)
+    message_signer.setsockopt(zmq.CURVE_SERVERKEY, public_of(server))
+    message_signer.setsockopt(zmq.CURVE_SECRETKEY, member)
+    message_signer.setsockopt(zmq.CURVE_PUBLICKEY, public_of(member))
+    message_signer.connect(endpoint.address)
 
     def check(data: bytes) -> None:
         cuts = sorted({data[i] * len(data) // 255 for i in range(min(len(data), data[0] % 8 if data else 0))})
         parts = [data[a:b] for a, b in zip([0, *cuts], [*cuts, len(data)], strict=True)]
         with suppress(zmq.Again):
-            mouth.send_multipart(parts, zmq.DONTWAIT)
+            message_signer.send_multipart(parts, zmq.DONTWAIT)
         for frame in endpoint.receive():
             assert len(frame.signature) == 64
             assert frame.peer == public_of(member)
@@ -420,7 +422,7 @@ def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
         while not heard:
             assert time.monotonic() < end
             with suppress(zmq.Again):
-                mouth.send_multipart([b"honest", bytes(64)], zmq.DONTWAIT)
+                message_signer.send_multipart([b"honest", bytes(64)], zmq.DONTWAIT)
             heard = any(frame.letter == b"honest" for frame in endpoint.receive())
             time.sleep(0.01)
     finally:

@@ -30,9 +30,9 @@ from curve.context import ffi
 if TYPE_CHECKING:
     from _typeshed import TraceFunction
 
-HOUSE = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
+ROOT_PREFIX = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
 PACKAGES = tuple(
-    f"{HOUSE}{name}/"
+    f"{ROOT_PREFIX}{name}/"
     for name in ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
 )
 
@@ -50,7 +50,7 @@ DOORS = {
     "TransportKey.__init__",
     "seal",
     "unseal",
-    "SeedWords.entropy",
+    "SeedPhrase.entropy",
     "seal_seed",
     "passphrase_bytes",
     "_stretched",

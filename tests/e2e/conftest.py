@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from e2e import stretched
 from e2e.crash_cluster import CrashCluster, profiles
-from e2e.joined import Devices, Purse
+from e2e.joined import Devices, SyncedWallet
 from e2e.tour import REPOSITORY
 
 from assent.demo.regtest import RegtestChain
@@ -42,13 +42,13 @@ def three_devices(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devices]
 
 
 @pytest.fixture(scope="module")
-def purse(three_devices: Devices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Purse]:
+def synced_wallet(three_devices: Devices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SyncedWallet]:
     """Three commands, three passphrases, three sheets, and twenty answers."""
     address = three_devices.all_the_way()
     assert len(three_devices.typed) == 3
     assert sum(at.answers for at in three_devices.typed.values()) == 20
     with RegtestChain(tmp_path_factory.mktemp("chain")) as chain:
-        yield Purse(three_devices, chain, address)
+        yield SyncedWallet(three_devices, chain, address)
 
 
 @pytest.fixture(scope="session")

@@ -20,14 +20,14 @@ from e2e.owners import Owners
 from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.messages.codec import open_letter
+from cluster.messages.codec import open_message
 from cluster.messages.kinds import Kind, Nonces, PartialSignatures
 from cluster.records.journal import (
-    ComplaintKept,
+    ComplaintRecord,
     CopyConfirmed,
-    FinalKept,
-    RequestKept,
-    SignedKept,
+    FinalRecord,
+    RequestRecord,
+    SignedRecord,
     WalletComplete,
     read,
 )
@@ -141,8 +141,8 @@ class CrashCluster(Overheard, Owners):
     def anchor(self, name: str) -> None:
         """Start a node again with an anchor of its own: from its next record on it can start alone."""
         self.stop(name)
-        place, file = DataDir(self.datadir(name), NETWORK), self.root / f"{name}.anchor"
-        place.config_file.write_text(place.config_file.read_text() + f"anchor: {file}\n")
+        datadir, file = DataDir(self.datadir(name), NETWORK), self.root / f"{name}.anchor"
+        datadir.config_file.write_text(datadir.config_file.read_text() + f"anchor: {file}\n")
         self.start(name)
 
     # The owners.
@@ -256,28 +256,30 @@ def audit(cluster: CrashCluster, *, whole: bool = True) -> Counter[str]:
     for name in (*cluster.nodes, COORDINATOR, CLIENT):
         entries = cluster.entries(name)
         for entry in entries:
-            if isinstance(entry, FinalKept):
+            if isinstance(entry, FinalRecord):
                 counts["finals"] += 1
                 assert finals.setdefault(entry.request_id, entry.transaction) == entry.transaction
             elif isinstance(entry, WalletComplete):
                 acks.setdefault(entry.acks, set()).add(name)
-            elif isinstance(entry, ComplaintKept):
+            elif isinstance(entry, ComplaintRecord):
                 raise AssertionError(f"{name} complains of an honest party: {entry.code}")
         own = [entry.ack for entry in entries if isinstance(entry, CopyConfirmed)]
         assert len(own) == len(set(own))
-        requests = [entry.request for entry in entries if isinstance(entry, RequestKept)]
+        requests = [entry.request for entry in entries if isinstance(entry, RequestRecord)]
         assert len(requests) == len(set(requests)), f"{name} wrote a request twice"
         if name in cluster.nodes:
-            _audit_node(cluster, name, [entry for entry in entries if isinstance(entry, SignedKept)], counts)
+            _audit_node(
+                cluster, name, [entry for entry in entries if isinstance(entry, SignedRecord)], counts
+            )
     for who in acks.values():
         assert who >= {*cluster.nodes, COORDINATOR}, who
     return counts
 
 
-def _audit_node(cluster: CrashCluster, name: str, signed: list[SignedKept], counts: dict[str, int]) -> None:
+def _audit_node(cluster: CrashCluster, name: str, signed: list[SignedRecord], counts: dict[str, int]) -> None:
     session_of: dict[bytes, bytes] = {}
     spend_of: dict[bytes, bytes] = {}
-    by_session: dict[bytes, SignedKept] = {}
+    by_session: dict[bytes, SignedRecord] = {}
     for kept in signed:
         counts["signed"] += 1
         assert by_session.setdefault(kept.session_id, kept) is kept, f"{name} wrote one session twice"
@@ -291,13 +293,13 @@ def _audit_node(cluster: CrashCluster, name: str, signed: list[SignedKept], coun
     for event in cluster.events(name):
         if event.get("letter") not in {Kind.NONCES.name, Kind.PARTIAL_SIGNATURES.name}:
             continue
-        letter = open_letter(bytes.fromhex(event["raw"]), bytes.fromhex(event["signature"]), identity)
-        if isinstance(letter.body, PartialSignatures):
+        message = open_message(bytes.fromhex(event["raw"]), bytes.fromhex(event["signature"]), identity)
+        if isinstance(message.body, PartialSignatures):
             counts["psig letters"] += 1
-            written = by_session[letter.header.session_id]
-            assert written.psigs == letter.body.psigs, f"{name}: one session, other bytes"
+            written = by_session[message.header.session_id]
+            assert written.psigs == message.body.psigs, f"{name}: one session, other bytes"
             used.update(written.pubnonces)
         else:
-            assert isinstance(letter.body, Nonces)
+            assert isinstance(message.body, Nonces)
             counts["nonce letters"] += 1
-            assert used.isdisjoint(letter.body.pubnonces), f"{name} offered used nonces again"
+            assert used.isdisjoint(message.body.pubnonces), f"{name} offered used nonces again"

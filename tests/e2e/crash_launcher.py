@@ -129,14 +129,14 @@ class Crasher:
         """`send`, watched."""
         from cluster.messages.kinds import Kind
 
-        def sent(links: object, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-            kind = Kind(msgspec.msgpack.decode(letter)[0][1]).name
+        def sent(links: object, addressee: bytes, message: bytes, signature: bytes) -> bool:
+            kind = Kind(msgspec.msgpack.decode(message)[0][1]).name
             due = self.due("letter", [kind])
             if due == "before":
                 self.end()
-            left = send(links, addressee, letter, signature)
+            left = send(links, addressee, message, signature)
             if left:
-                self.note(letter=kind, raw=letter.hex(), signature=signature.hex())
+                self.note(letter=kind, raw=message.hex(), signature=signature.hex())
             if due:
                 time.sleep(LEAVE_S)
                 self.end()

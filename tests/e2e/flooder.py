@@ -23,29 +23,29 @@ def main() -> None:
     """See the top."""
     endpoint, server, secret, size = sys.argv[1:]
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-    letter = os.urandom(int(size))
+    message = os.urandom(int(size))
     sent, said = 0, time.monotonic()
-    mouth = dial(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
-    dialled = time.monotonic()
+    message_signer = connect(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
+    connected = time.monotonic()
     while not select.select([sys.stdin], [], [], 0)[0]:
         try:
             for _ in range(AT_ONCE):
-                mouth.send_multipart([letter, SIGNATURE], zmq.DONTWAIT)
+                message_signer.send_multipart([message, SIGNATURE], zmq.DONTWAIT)
                 sent += 1
         except zmq.Again:
-            mouth.poll(1, zmq.POLLOUT)
-            if time.monotonic() > dialled + 1:  # a refusal is final for a socket
-                mouth.close(0)
-                mouth = dial(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
-                dialled = time.monotonic()
+            message_signer.poll(1, zmq.POLLOUT)
+            if time.monotonic() > connected + 1:  # a refusal is final for a socket
+                message_signer.close(0)
+                message_signer = connect(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
+                connected = time.monotonic()
         else:
-            dialled = time.monotonic()
+            connected = time.monotonic()
         if time.monotonic() > said + 1:
             print(sent, flush=True)
             said = time.monotonic()
 
 
-def dial(
+def connect(
     context: zmq.Context[zmq.Socket[bytes]], endpoint: str, server: bytes, secret: bytes
 ) -> zmq.Socket[bytes]:
     """A connection without any manners."""

@@ -17,16 +17,15 @@ from websockets.exceptions import WebSocketException
 from websockets.sync.client import ClientConnection, connect
 
 from assent._device import program
-from assent.cli.joining import join
-from assent.cli.joining import pairing as meeting
+from assent.cli.joining import join, pairing
 from cluster.errors import PeerError
-from cluster.joining.gateway import TableSeal, answer_to
+from cluster.joining.gateway import PairingSeal, answer_to
 from cluster.process import serving_node
 from cluster.transport import SIGNATURE_BYTES, Frame, check_size
 from cluster.transport.connector import LinkState
 
 
-class DoorEndpoint:
+class GatewayEndpoint:
     """As `cluster.transport.NodeEndpoint`, over WebSocket: dials again whenever the line drops."""
 
     def __init__(self, url, coordinator, identity) -> None:
@@ -54,13 +53,13 @@ class DoorEndpoint:
         taken = [self._arrived.popleft() for _ in range(len(self._arrived))]
         return [Frame(b"", data[SIGNATURE_BYTES:], data[:SIGNATURE_BYTES]) for data in taken]
 
-    def send(self, letter: bytes, signature: bytes) -> bool:
-        check_size(letter, signature)
+    def send(self, message: bytes, signature: bytes) -> bool:
+        check_size(message, signature)
         line = self._line
         if line is None:
             return False
         try:
-            line.send(signature + letter)
+            line.send(signature + message)
         except WebSocketException:
             return False
         return True
@@ -83,11 +82,11 @@ class DoorEndpoint:
             time.sleep(0.2)
 
 
-class DoorMeetingLine:
-    """As `cluster.transport.pairing.MeetingLine`, over WebSocket."""
+class GatewayPairingConnection:
+    """As `cluster.transport.pairing.PairingConnection`, over WebSocket."""
 
     def __init__(self, url, secret) -> None:
-        self._url, self._seal = f"{url}/table", TableSeal(secret)
+        self._url, self._seal = f"{url}/table", PairingSeal(secret)
 
     def ask(self, message: bytes, patience_s: float) -> bytes:
         try:
@@ -111,17 +110,19 @@ class DoorMeetingLine:
 def main() -> None:
     """See the top."""
     url, *arguments = sys.argv[1:]
-    for module in (join, meeting):
-        module.dialled = lambda invitation, endpoint="", socks="": DoorMeetingLine(url, invitation.secret)
+    for module in (join, pairing):
+        module.connected = lambda invitation, endpoint="", socks="": GatewayPairingConnection(
+            url, invitation.secret
+        )
     program.program = lambda: [sys.executable, __file__, url]
 
-    def dialled(party, rescuers, keys, stack):
+    def connected(party, rescuers, keys, stack):
         [coordinator] = [entry.identity for entry in party.coordinators]
-        endpoint = DoorEndpoint(url, coordinator, keys.identity())
+        endpoint = GatewayEndpoint(url, coordinator, keys.identity())
         stack.callback(endpoint.close)
         return {coordinator: endpoint}
 
-    serving_node._dialled = dialled
+    serving_node._connected = connected
     from assent.cli.commands import run
 
     sys.exit(run(arguments))

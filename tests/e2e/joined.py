@@ -123,7 +123,7 @@ class Devices:
             self.run(name, "stop")
 
 
-class Purse:
+class SyncedWallet:
     """What the wallet owns on a private chain, and payments from it."""
 
     def __init__(self, devices: Devices, chain: RegtestChain, address: str) -> None:

@@ -17,9 +17,9 @@ class Owners(WarmCluster):
 
     def say_yes(self, node: str, subject: str, *, yes: bool = True) -> None:
         """`assent approve`, or `refuse`, without the start of a program."""
-        place = DataDir(self.datadir(node), NETWORK)
+        datadir = DataDir(self.datadir(node), NETWORK)
         passphrase = (self.root / f"{node}.passphrase").read_bytes().strip()
-        identity = unseal_seed(place, passphrase).keys(NETWORK).identity()
+        identity = unseal_seed(datadir, passphrase).keys(NETWORK).identity()
         challenge = self.ask(node, {"do": "challenge"})["challenge"]
         answer = {"do": "answer", "id": subject, "yes": yes, "challenge": challenge}
         self.ask(node, proof_of(answer, identity.sign))

@@ -10,7 +10,7 @@ from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
 
-def sheet(cluster: LocalCluster, name: str) -> Path:
+def seed_phrase(cluster: LocalCluster, name: str) -> Path:
     """A party's 24 words, in a private file."""
     passphrase = (cluster.root / f"{name}.passphrase").read_bytes().strip()
     file = cluster.root / f"{name}.words"

@@ -56,7 +56,7 @@ def record(kind: str, count: int = 1) -> tuple[Moment, Moment]:
     return Moment("record", kind, count, "before"), Moment("record", kind, count, "after")
 
 
-def letters(kind: str, count: int = 1) -> tuple[Moment, ...]:
+def messages(kind: str, count: int = 1) -> tuple[Moment, ...]:
     return tuple(Moment("letter", kind, i, "after") for i in range(1, count + 1))
 
 
@@ -72,25 +72,25 @@ def named(value: object) -> str:
 KEYGEN_OF_A_NODE = (
     *record("charter"),
     *record("charter-answer"),
-    *letters("KEYGEN_CONSENT"),
-    *letters("KEYGEN_MESSAGE1"),
+    *messages("KEYGEN_CONSENT"),
+    *messages("KEYGEN_MESSAGE1"),
     *record("keygen-second"),
-    *letters("KEYGEN_MESSAGE2"),
+    *messages("KEYGEN_MESSAGE2"),
     *record("wallet"),
     *record("copy-confirmed"),
-    *letters("RECOVERY_ACK"),
+    *messages("RECOVERY_ACK"),
     *record("wallet-complete"),
 )
 KEYGEN_OF_THE_COORDINATOR = (
     *record("charter"),
-    *letters("KEYGEN_PROPOSE", 3),
-    *letters("KEYGEN_START", 3),
+    *messages("KEYGEN_PROPOSE", 3),
+    *messages("KEYGEN_START", 3),
     *record("keygen-started"),
-    *letters("KEYGEN_COORDINATOR1", 3),
+    *messages("KEYGEN_COORDINATOR1", 3),
     *(moment for count in (1, 2, 3) for moment in record("keygen-second", count)),
-    *letters("KEYGEN_CERTIFICATE", 3),
+    *messages("KEYGEN_CERTIFICATE", 3),
     *record("wallet-complete"),
-    *letters("KEYGEN_FINAL", 4),
+    *messages("KEYGEN_FINAL", 4),
 )
 SOME_KEYGEN_OF_A_NODE = tuple(
     moment
@@ -176,21 +176,21 @@ SIGNING_OF_A_NODE = (
     Moment("call", "parse"),
     Moment("call", "judge"),
     *record("request"),
-    *letters("VERDICT"),
-    *letters("NONCES"),
+    *messages("VERDICT"),
+    *messages("NONCES"),
     *record("signed"),
-    *letters("PARTIAL_SIGNATURES"),
+    *messages("PARTIAL_SIGNATURES"),
     *record("final"),
 )
 SIGNING_OF_THE_COORDINATOR = (
     *record("request"),
-    *letters("STATUS"),
-    *letters("PROPOSE", 2),
-    *letters("ORDER", 2),
+    *messages("STATUS"),
+    *messages("PROPOSE", 2),
+    *messages("ORDER", 2),
     *record("final"),
-    *letters("FINAL", 3),
+    *messages("FINAL", 3),
 )
-SIGNING_OF_THE_CLIENT = (*record("request"), *letters("REQUEST"), *record("final"))
+SIGNING_OF_THE_CLIENT = (*record("request"), *messages("REQUEST"), *record("final"))
 
 
 def sign(cluster: CrashCluster, wallet: str, label: str, *deaths: tuple[str, Moment]) -> Done:
@@ -313,7 +313,7 @@ def test_a_client_that_is_killed_goes_on_with_the_same_request(
 
 @pytest.mark.parametrize("name", ["home", COORDINATOR])
 def test_a_kill_while_starting_is_only_a_later_start(cluster: CrashCluster, name: str) -> None:
-    for moment in (*record("boot"), *letters("HELLO")):
+    for moment in (*record("boot"), *messages("HELLO")):
         cluster.stop(name, kill=True)
         cluster.arm(name, moment)
         with suppress(StateError):  # it may die before or after it was ready

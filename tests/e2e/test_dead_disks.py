@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import PROFILE
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.warm import WarmCluster
 from worlds.vss_double import VssDouble, vss_double
 
@@ -58,7 +58,7 @@ class Stored(WarmCluster):
 
     def brought_back(self, name: str, where: str) -> Mapping[str, object]:
         """The node's disk is lost; what `assent recover --from-store` says of the new one."""
-        words = sheet(self, name)
+        words = seed_phrase(self, name)
         shutil.rmtree(self.datadir(name))
         typed = ("recover", "--from-store", where, "--words-file", str(words), "--kdf-memory", "19")
         return self.run(name, *typed, passphrase=True).need()

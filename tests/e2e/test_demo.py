@@ -184,8 +184,8 @@ def test_it_says_no_secret_and_leaves_no_process(ran: Ran) -> None:
 
 
 def test_only_the_demo_seals_its_seeds_with_the_cheap_key_derivation(ran: Ran, binaries: Path) -> None:
-    def cost_of(place: DataDir) -> object:
-        return _read_header(place.seed_file.read_bytes(), "seed")[0]
+    def cost_of(datadir: DataDir) -> object:
+        return _read_header(datadir.seed_file.read_bytes(), "seed")[0]
 
     assert {cost_of(ran.place(name)) for name in (*NODES, COORDINATOR, CLIENT)} == {MINIMUM_COST}
     words = ("init", "--role", "client", "--name", "real", "--network", "signet", "--json")

@@ -20,7 +20,7 @@ from worlds.push_service import PushService, push_service
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import COORDINATOR
-from cluster.joining.gateway import DONE, DoorLink, answer_to
+from cluster.joining.gateway import DONE, GatewayLink, answer_to
 
 pytestmark = pytest.mark.slow
 
@@ -39,7 +39,7 @@ class WithPhone(CrashCluster):
         return super().program(name)
 
 
-def test_a_node_behind_the_door_makes_a_wallet_and_signs(enrolled: Path, tmp_path: Path, capsys) -> None:
+def test_a_node_behind_the_gateway_makes_a_wallet_and_signs(enrolled: Path, tmp_path: Path, capsys) -> None:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with (
@@ -105,7 +105,7 @@ def subscribe(cluster: WithPhone, service: PushService) -> None:
         assert line.recv(timeout=30).startswith(DONE)
 
 
-def test_a_door_for_others_wants_a_certificate(enrolled: Path, tmp_path: Path) -> None:
+def test_a_gateway_for_others_wants_a_certificate(enrolled: Path, tmp_path: Path) -> None:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
@@ -127,7 +127,7 @@ class DevicesWithPhone(Devices):
             return super().begin(name, *words)
         shown = self.typed["home"].see(r"\n    (http://\S+)\n")[1]
         assert self.run("home", "phone", "link").stdout == f"{shown}\n"
-        link = DoorLink.read(shown)
+        link = GatewayLink.read(shown)
         program = [sys.executable, str(LAUNCHER), f"ws://{link.where}"]
         self.typed[name] = Terminal(
             "join", str(link.invitation), *words[2:], env=self.people[name].env, program=program
@@ -137,16 +137,16 @@ class DevicesWithPhone(Devices):
 
 def test_a_phone_and_an_ordinary_device_sit_at_one_table(tmp_path: Path) -> None:
     """From the link to the first address, and the link for later."""
-    door = f"localhost:{free_port()}"
+    gateway = f"localhost:{free_port()}"
     devices = DevicesWithPhone(tmp_path)
     try:
-        address = devices.all_the_way("--phone", "--page", "http://127.0.0.1:8080/", "--door", door)
+        address = devices.all_the_way("--phone", "--page", "http://127.0.0.1:8080/", "--door", gateway)
         assert address.startswith("bcrt1p")
         shown = devices.run("home", "phone", "link")
-        assert shown.stdout == f"http://127.0.0.1:8080/#d={door}\n"
+        assert shown.stdout == f"http://127.0.0.1:8080/#d={gateway}\n"
         status = devices.run(
             "home", "status", "--datadir", str(root_of(devices, "home").root / "coordinator")
         )
-        assert f"door for phones at {door.replace('localhost', 'ws://127.0.0.1')}: phone" in status.stdout
+        assert f"door for phones at {gateway.replace('localhost', 'ws://127.0.0.1')}: phone" in status.stdout
     finally:
         devices.close()

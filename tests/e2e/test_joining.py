@@ -8,7 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from e2e.joined import FRIEND, Purse, root_of
+from e2e.joined import FRIEND, SyncedWallet, root_of
 from e2e.terminals import PROGRAM, Terminal
 from e2e.tour import free_port
 
@@ -18,13 +18,13 @@ from cluster.storage.datadir import DataDir
 pytestmark = pytest.mark.slow
 
 
-def test_the_first_payment_takes_one_command_more(purse: Purse) -> None:
-    purse.pays(150_000)
+def test_the_first_payment_takes_one_command_more(synced_wallet: SyncedWallet) -> None:
+    synced_wallet.pays(150_000)
 
 
-def test_commands_find_their_party(purse: Purse) -> None:
-    devices = purse.devices
-    purse.wakes("home", "phone")
+def test_commands_find_their_party(synced_wallet: SyncedWallet) -> None:
+    devices = synced_wallet.devices
+    synced_wallet.wakes("home", "phone")
     for words in (["pending"], ["address"], ["wallets"], ["status"], ["receive"], ["policy", "show"]):
         done = devices.run("home", *words)
         assert done.returncode == 0, done
@@ -37,9 +37,9 @@ def test_commands_find_their_party(purse: Purse) -> None:
     )
 
 
-def test_what_strangers_reach_has_no_share(purse: Purse) -> None:
-    purse.wakes("home")
-    place = root_of(purse.devices, "home")
+def test_what_strangers_reach_has_no_share(synced_wallet: SyncedWallet) -> None:
+    synced_wallet.wakes("home")
+    place = root_of(synced_wallet.devices, "home")
     node = process_at(place.control_socket)
     coordinator = process_at(DataDir(place.root / "coordinator", "regtest").control_socket)
     assert 0 < node != coordinator > 0
@@ -51,24 +51,24 @@ def test_what_strangers_reach_has_no_share(purse: Purse) -> None:
     assert all("NoNewPrivs:\t1" in one for one in threads), "each has given up to read what lies beside"
 
 
-def test_after_a_restart_it_pays_while_the_laptop_is_off(purse: Purse) -> None:
-    devices = purse.devices
-    purse.wakes("home", "phone", "offline")
+def test_after_a_restart_it_pays_while_the_laptop_is_off(synced_wallet: SyncedWallet) -> None:
+    devices = synced_wallet.devices
+    synced_wallet.wakes("home", "phone", "offline")
     assert devices.run("offline", "stop").returncode == 0
     assert devices.run("home", "stop").returncode == 0
     again = devices.begin("home", "run")
     again.answer("Passphrase: ", "the passphrase of home")
     again.see("this device runs: coordinator, node")
-    purse.pays(150_000)
+    synced_wallet.pays(150_000)
     os.kill(again.pid, signal.SIGTERM)  # as a service ends
     assert again.end() == 0
     assert "nothing of this device runs" in devices.run("home", "stop").stderr
 
 
-def test_with_a_chain_for_trying_it_pays_an_address(purse: Purse) -> None:
+def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet) -> None:
     """What the first screen of the README says."""
-    devices = purse.devices
-    purse.wakes("home", "phone")
+    devices = synced_wallet.devices
+    synced_wallet.wakes("home", "phone")
     chain = devices.begin("home", "regtest", "--port", str(free_port()))
     chain.see("in another terminal")
     assert devices.run("home", "balance").stdout == "5_000_000_000sat\n"
@@ -81,9 +81,9 @@ def test_with_a_chain_for_trying_it_pays_an_address(purse: Purse) -> None:
     assert chain.end() == 130
 
 
-def test_the_doctor_names_what_is_left_to_do(purse: Purse) -> None:
-    devices = purse.devices
-    purse.wakes("home", "phone")
+def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> None:
+    devices = synced_wallet.devices
+    synced_wallet.wakes("home", "phone")
     done = devices.run("phone", "doctor", "--json")
     found = {one["code"]: one["do"] for one in json.loads(done.stdout)["found"]}
     assert {"anchor-beside", "no-copy-outside", "one-machine"} <= set(found)
@@ -103,11 +103,11 @@ def test_the_doctor_names_what_is_left_to_do(purse: Purse) -> None:
     assert "`assent run`" in stopped.stdout
 
 
-def test_an_unlocked_terminal_pays_without_a_passphrase(purse: Purse) -> None:
+def test_an_unlocked_terminal_pays_without_a_passphrase(synced_wallet: SyncedWallet) -> None:
     """One shell: unlocked it pays, locked it asks, and a new wallet wants the passphrase all the same."""
-    devices = purse.devices
-    purse.wakes("home", "phone")
-    file = purse.writes(10_000)
+    devices = synced_wallet.devices
+    synced_wallet.wakes("home", "phone")
+    file = synced_wallet.writes(10_000)
     program = f"{PROGRAM[0]} -c '{PROGRAM[2]}'"
     at = Terminal(env=devices.people["home"].env, program=["/bin/sh", "-i"])
     at.type(f"{program} unlock")

@@ -6,7 +6,7 @@ import re
 import shutil
 
 import pytest
-from e2e.joined import QUICK, Devices, Purse, root_of
+from e2e.joined import QUICK, Devices, SyncedWallet, root_of
 from e2e.tour import free_port
 
 pytestmark = pytest.mark.slow
@@ -29,22 +29,24 @@ def run_again(devices: Devices, port: int) -> None:
         at.see("this device runs")
 
 
-def test_the_coordinator_moves_to_another_address(purse: Purse) -> None:
+def test_the_coordinator_moves_to_another_address(synced_wallet: SyncedWallet) -> None:
     """Homes get new addresses, and rosters do not: the key proves who answers."""
-    devices = purse.devices
+    devices = synced_wallet.devices
     for name in ("home", "phone"):
         devices.run(name, "stop")
     run_again(devices, free_port())
     running = dict(devices.typed)
-    purse.pays(10_000)
+    synced_wallet.pays(10_000)
     for name in ("home", "phone"):
         assert devices.run(name, "stop").returncode == 0
         assert running[name].end() == 0
 
 
-def test_one_sheet_and_another_devices_backup_bring_back_everything(purse: Purse) -> None:
+def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
+    synced_wallet: SyncedWallet,
+) -> None:
     """The first device burns: its paper makes node, coordinator and client again, and they pay."""
-    devices = purse.devices
+    devices = synced_wallet.devices
     for name in ("home", "phone"):
         devices.run(name, "stop")
     shutil.rmtree(root_of(devices, "home").root)
@@ -65,7 +67,7 @@ def test_one_sheet_and_another_devices_backup_bring_back_everything(purse: Purse
     at.answer("Passphrase: ", "the passphrase of home")
     assert at.end() == 0, at.screen
     run_again(devices, free_port())
-    asking = purse.asks(10_000)
+    asking = synced_wallet.asks(10_000)
     asking.see("home: asks")  # its budgets are exhausted
     request = re.search(r"^request ([0-9a-f]{64})", devices.run("home", "pending").stdout)
     assert request

@@ -111,7 +111,7 @@ def test_words_that_differ_end_it_for_all(devices: Devices) -> None:
     assert len(devices.addresses()) == 1
 
 
-def test_a_stale_invitation_costs_nobody_a_sheet(devices: Devices) -> None:
+def test_a_stale_invitation_costs_nobody_a_seed_phrase(devices: Devices) -> None:
     at = devices.begin("phone", "join", f"127.0.0.1:{devices.port}/mdea-vflc-y5sx-gfzp-faqm-s256-u5ox")
     at.see("nobody answers at 127.0.0.1")
     assert at.end() == 7

@@ -25,9 +25,9 @@ def devices(tmp_path: Path) -> Iterator[Devices]:
 
 def test_two_at_once(devices: Devices) -> None:
     """The second would find the first one's directory half made, ask for a passphrase, and then clear it away."""
-    place = DataDir(devices.people["home"].home / ".local/share/assent", "regtest")
-    place.create()
-    keep(place, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
+    datadir = DataDir(devices.people["home"].home / ".local/share/assent", "regtest")
+    datadir.create()
+    keep(datadir, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
     first = devices.begin("home", "start", *QUICK)
     first.see("called")
     for command in (["start"], ["start", "--devices", "3"]):

@@ -30,7 +30,7 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
 from cluster.devices.wallet_book import WalletBook
-from cluster.process.device_connection import ClientLine, now
+from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
@@ -92,14 +92,14 @@ class Killer:
 
 
 @contextmanager
-def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientLine, Wallet]]:
+def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientConnection, Wallet]]:
     """The client's one connection, in this process, and the wallet as it knows it."""
     secret = (cluster.root / f"{CLIENT}.passphrase").read_bytes().strip()
     with opened(DataDir(cluster.datadir(CLIENT), NETWORK), "client") as party:
-        keys = party.keys(unseal_seed(party.place, secret))
+        keys = party.keys(unseal_seed(party.datadir, secret))
         made = WalletBook.of(party.records).wallets[wallet].wallet
         assert made is not None
-        with ClientLine(party, keys, WalletBook.of(party.records)) as line:
+        with ClientConnection(party, keys, WalletBook.of(party.records)) as line:
             yield line, made
 
 
@@ -161,7 +161,7 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
                     request_id, step = line.client.request(
                         wallet, psbt.read_bytes(), "", now(), os.urandom(32)
                     )
-                    line.say(step)
+                    line.send(step)
                     under_way.append(Asked(psbt, line.client.signing[request_id], kills))
                 return not under_way
 

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.test_worst_day import NODES, POLICY
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER
@@ -46,7 +46,7 @@ def test_a_lost_client_comes_back_from_its_words_and_pays_again(tmp_path: Path) 
         pays(cluster, wallet, 6).need()
         time.sleep(FRESH_MS / 1000)  # so long a coordinator passes on what the nodes said before the payment
         before = cluster.run(CLIENT, "wallets").need()
-        words = sheet(cluster, CLIENT)
+        words = seed_phrase(cluster, CLIENT)
         shutil.rmtree(cluster.datadir(CLIENT))
         cluster.run(
             CLIENT, "recover", "--role", "client", "--name", CLIENT, "--roster", str(cluster.root / "roster.json"),

@@ -5,7 +5,7 @@ import shutil
 import time
 
 import pytest
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.test_dead_disks import Stored
 from money.test_invoices import SWAPS
 from worlds.swaps import invoice, locking, swap_for
@@ -27,7 +27,7 @@ def test_a_swap_outlives_the_disks_of_client_and_nodes(tmp_path, capsys):
             return cluster.run(name, *map(str, words), passphrase=True).need()
 
         def rebuild(name, *source):
-            words = sheet(cluster, name)
+            words = seed_phrase(cluster, name)
             shutil.rmtree(cluster.datadir(name))
             do(name, "recover", *source, "--name", name, "--words-file", words, "--kdf-memory", "19", "--yes")
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind
-from cluster.records.journal import RequestKept, read
+from cluster.records.journal import RequestRecord, read
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 
@@ -25,7 +25,7 @@ def requests_of(cluster: CrashCluster, name: str) -> set[bytes]:
     """The ids of all requests on a party's disk."""
     with Store.open(DataDir(cluster.datadir(name), NETWORK).database) as store:
         entries = [read(record) for record in store.read()]
-    kept = [entry for entry in entries if isinstance(entry, RequestKept)]
+    kept = [entry for entry in entries if isinstance(entry, RequestRecord)]
     return {open_inner(entry.request, Kind.REQUEST).header.request_id for entry in kept}
 
 
@@ -43,7 +43,7 @@ def test_a_new_coordinator_with_an_empty_database_ends_the_same_request(
         while not any("request" in line for line in cluster.trace("home").read_text().splitlines()):
             assert time.monotonic() < deadline, cluster.log("home")
             time.sleep(0.05)
-        words = sheet(cluster, COORDINATOR)
+        words = seed_phrase(cluster, COORDINATOR)
         cluster.stop(COORDINATOR, kill=True)
         shutil.rmtree(cluster.datadir(COORDINATOR))
 
@@ -105,7 +105,7 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
-        words = sheet(cluster, COORDINATOR)
+        words = seed_phrase(cluster, COORDINATOR)
         roster = str(root / "roster.json")
         base = ("recover", "--role", "coordinator", "--yes", "--kdf-memory", "19", "--words-file", str(words))
         for name, more, code, said in (
@@ -118,7 +118,7 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
                 shutil.copy(root / "home.passphrase", root / "new.passphrase")
             done = cluster.run(name, *base, *more, passphrase=True)
             assert (done.code, said in done.talk + json.dumps(done.facts)) == (code, True), done
-        others = sheet(cluster, "home")
+        others = seed_phrase(cluster, "home")
         base = (*base[:-1], str(others))
         done = cluster.run("new", *base, "--name", COORDINATOR, "--roster", roster, passphrase=True)
         assert done.code == 3

@@ -12,7 +12,7 @@ import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.records.journal import ComplaintKept, note
+from cluster.records.journal import ComplaintRecord, note
 from cluster.records.snapshots import EVERY
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
@@ -22,8 +22,8 @@ pytestmark = pytest.mark.slow
 ALL = ("home", "phone", "offline", COORDINATOR, CLIENT)
 
 
-FILLER = note(ComplaintKept(1, bytes(32), "letter-late", ()))
-OTHER = note(ComplaintKept(2, bytes(32), "letter-late", ()))
+FILLER = note(ComplaintRecord(1, bytes(32), "letter-late", ()))
+OTHER = note(ComplaintRecord(2, bytes(32), "letter-late", ()))
 
 
 def database(cluster: CrashCluster, name: str) -> Path:

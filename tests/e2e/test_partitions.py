@@ -22,7 +22,7 @@ from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.messages.codec import Letter, open_letter
+from cluster.messages.codec import Message, open_message
 from cluster.messages.kinds import Kind
 from cluster.messages.transcripts import read_transcript
 
@@ -135,11 +135,11 @@ def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: N
         signed()
 
 
-def heard(cluster: CrashCluster, name: str, kind: Kind) -> list[Letter]:
+def heard(cluster: CrashCluster, name: str, kind: Kind) -> list[Message]:
     """The letters of a kind that have reached a party."""
     frames = read_transcript(cluster.transcript(name).read_bytes()).frames
-    letters = (open_letter(f.letter, f.signature, f.sender) for f in frames if f.heard)
-    return [letter for letter in letters if letter.header.kind is kind]
+    messages = (open_message(f.letter, f.signature, f.sender) for f in frames if f.heard)
+    return [message for message in messages if message.header.kind is kind]
 
 
 def test_an_order_that_comes_after_its_owners_no_is_not_obeyed(network: Network) -> None:

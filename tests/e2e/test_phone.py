@@ -21,11 +21,11 @@ pytestmark = pytest.mark.slow
 
 
 def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path) -> None:
-    door = f"127.0.0.1:{free_port()}"
+    gateway = f"127.0.0.1:{free_port()}"
     devices = Devices(tmp_path, names=("home", "offline", "phone"))
     owner = PhoneOwner()
     try:
-        home = devices.start("--phone", "--page", "http://127.0.0.1:8080/", "--door", door)
+        home = devices.start("--phone", "--page", "http://127.0.0.1:8080/", "--door", gateway)
         link = home.see(r"\n    (http://\S+)\n")[1]
         offline = devices.join("offline")
         made = _joined(owner, link, home, offline)

@@ -30,19 +30,19 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
 
 def copy(cluster: CrashCluster, name: str, to: Path) -> None:
     """What a backup of the disk of a node that is stopped has; one of a killed node has its log too."""
-    place = DataDir(cluster.datadir(name), NETWORK).path
+    datadir = DataDir(cluster.datadir(name), NETWORK).path
     to.mkdir(exist_ok=True)
     for file in FILES:
-        if (place / file).exists():
-            shutil.copy2(place / file, to / file)
+        if (datadir / file).exists():
+            shutil.copy2(datadir / file, to / file)
 
 
 def put_back(cluster: CrashCluster, name: str, saved: Path) -> None:
-    place = DataDir(cluster.datadir(name), NETWORK).path
+    datadir = DataDir(cluster.datadir(name), NETWORK).path
     for file in FILES:
-        (place / file).unlink(missing_ok=True)
+        (datadir / file).unlink(missing_ok=True)
         if (saved / file).exists():
-            shutil.copy2(saved / file, place / file)
+            shutil.copy2(saved / file, datadir / file)
 
 
 def heads(cluster: CrashCluster, name: str) -> dict[str, object]:

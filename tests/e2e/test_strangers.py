@@ -15,7 +15,7 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.keys.seed import Keys, Seed
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
 from cluster.process.driver import system_clock
 from cluster.process.party import opened, unseal_seed
@@ -64,7 +64,7 @@ def roster_of(cluster: CrashCluster) -> Roster:
         return party.need_roster()
 
 
-def dial(cluster: CrashCluster, secret_key: bytes) -> NodeEndpoint:
+def connect(cluster: CrashCluster, secret_key: bytes) -> NodeEndpoint:
     entry = roster_of(cluster).coordinators[0]
     return NodeEndpoint(entry.endpoint, entry.transport, secret_key)
 
@@ -84,7 +84,7 @@ def status(cluster: CrashCluster, name: str) -> dict[str, object]:
 def test_an_unknown_curve_key_is_refused(cluster: CrashCluster) -> None:
     cluster.start(COORDINATOR)
     before = status(cluster, COORDINATOR)
-    endpoint = dial(cluster, secrets.token_bytes(32))
+    endpoint = connect(cluster, secrets.token_bytes(32))
     try:
         assert until(endpoint, LinkState.CONNECTED, LinkState.REFUSED) is LinkState.REFUSED
         assert not endpoint.send(b"letter", bytes(64))
@@ -116,8 +116,8 @@ def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashClus
     roster = roster_of(cluster)
     coordinator = roster.coordinators[0].identity
     stranger = Seed(secrets.token_bytes(32)).keys(NETWORK).identity()
-    mouth = Mouth(stranger, roster.cluster_id, secrets.token_bytes(16))
-    endpoint = dial(cluster, keys_of(cluster, CLIENT).transport().secret)
+    message_signer = MessageSigner(stranger, roster.cluster_id, secrets.token_bytes(16))
+    endpoint = connect(cluster, keys_of(cluster, CLIENT).transport().secret)
     said: list[tuple[Kind, Body]] = [
         (Kind.KEYGEN_REQUEST, KeygenRequest(b"charter")),
         (Kind.STATUS_QUERY, StatusQuery("state")),
@@ -125,7 +125,7 @@ def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashClus
     try:
         assert until(endpoint, LinkState.CONNECTED) is LinkState.CONNECTED
         for kind, body in said:
-            letter = mouth.say(
+            message = message_signer.send(
                 kind,
                 coordinator,
                 body,
@@ -134,7 +134,7 @@ def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashClus
                 session_id=NO_ID,
                 expires_at_ms=system_clock().wall_ms + 60_000,
             )
-            assert endpoint.send(letter.letter, letter.signature)
+            assert endpoint.send(message.letter, message.signature)
         deadline = time.monotonic() + 10
         while sum(one["count"] for one in status(cluster, COORDINATOR)["complaints"]) < len(said):
             assert time.monotonic() < deadline

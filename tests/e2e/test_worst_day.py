@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts
@@ -83,7 +83,7 @@ def approve_rescue(cluster: LocalCluster, *names: str, code: int = 0) -> None:
         assert done.code == code, done
 
 
-def test_a_person_freezes_every_disk_burns_and_two_sheets_rescue_everything(tmp_path: Path) -> None:
+def test_a_person_freezes_every_disk_burns_and_two_seed_phrases_rescue_everything(tmp_path: Path) -> None:
     cluster = WarmCluster(
         tmp_path / "c", dict.fromkeys(NODES, POLICY), kdf_memory_mib=19, people={"eva": ("security",)}
     )
@@ -99,9 +99,9 @@ def test_a_person_freezes_every_disk_burns_and_two_sheets_rescue_everything(tmp_
         drilled(cluster, backup_file)
         person_freezes(cluster, tmp_path, payment(wallet, script=STRANGER))
         rescued_by_a_client(cluster, tmp_path)
-        sheets = {name: sheet(cluster, name).read_text() for name in ("home", "offline")}
+        seed_phrases = {name: seed_phrase(cluster, name).read_text() for name in ("home", "offline")}
     shutil.rmtree(cluster.root)
-    transaction = rescued(tmp_path, sheets, backup_file)
+    transaction = rescued(tmp_path, seed_phrases, backup_file)
     assert core_accepts(transaction, coins)
     assert address_to_script(PLACE, Network.REGTEST) in transaction
 
@@ -161,16 +161,16 @@ def rescued_by_a_client(cluster: LocalCluster, tmp_path: Path) -> None:
     assert done.code == 0, done
 
 
-def rescued(tmp_path: Path, sheets: Mapping[str, str], backup_file: Path) -> bytes:
+def rescued(tmp_path: Path, seed_phrases: Mapping[str, str], backup_file: Path) -> bytes:
     """Two nodes from their sheets and the printed backup, on new machines; the finished transaction."""
-    names = tuple(sheets)
+    names = tuple(seed_phrases)
     new = WarmCluster(tmp_path / "new", dict.fromkeys(names, POLICY), kdf_memory_mib=19)
     new.root.mkdir()
     with new:
         for name in names:
             (new.root / f"{name}.passphrase").write_text("another\n", encoding="utf-8")
             words = new.root / f"{name}.words"
-            words.write_text(sheets[name], encoding="utf-8")
+            words.write_text(seed_phrases[name], encoding="utf-8")
             for private in (words, new.root / f"{name}.passphrase"):
                 private.chmod(0o600)
             new.run(
@@ -240,7 +240,7 @@ def test_a_disk_dies_the_rest_signs_and_words_with_a_peers_copy_bring_the_node_b
         cluster.start(COORDINATOR, *NODES)
         cluster.make_wallet("vault", 2)
         _, wallet = read_backup((cluster.root / "home.vault.json").read_bytes())
-        words = sheet(cluster, "phone")
+        words = seed_phrase(cluster, "phone")
         cluster.stop("phone", kill=True)
         shutil.rmtree(cluster.datadir("phone"))
         alone = sign(cluster, tmp_path, payment(wallet, script=STRANGER, label="alone"), "alone")

@@ -163,9 +163,9 @@ def test_secrets_do_not_print_pickle_or_copy() -> None:
     state2, _ = RUN.step2(0, DONE.cmsg1)
     error = bad_share(1, 0)
     for secret in (state1, state2, DONE.outputs[0], error.inv_data, error):
-        for door in (pickle.dumps, copy.copy, copy.deepcopy):
+        for gateway in (pickle.dumps, copy.copy, copy.deepcopy):
             with pytest.raises(TypeError):
-                door(secret)
+                gateway(secret)
     exposed = DONE.outputs[0].secshare.expose().hex()
     for secret in (state1, state2, DONE.outputs[0], error, error.inv_data):
         assert exposed not in repr(secret)

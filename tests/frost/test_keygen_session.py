@@ -243,7 +243,7 @@ def test_states_with_secrets_do_not_pickle() -> None:
     participants, _, certified = to_certificate()
     finished = participants[0].receive_cmsg2(RUN.keys[0], certified.cmsg2)
     for secret in (finished, participants[0], start(0), start(0).state):
-        for door in (pickle.dumps, copy.deepcopy):
+        for gateway in (pickle.dumps, copy.deepcopy):
             with pytest.raises(TypeError):
-                door(secret)
+                gateway(secret)
     assert finished.output.secshare.expose().hex() not in repr(finished)

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 from msgspec.json import encode as encode_json
 from worlds.policed import PolicedWorld
 
-from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.messages.codec import encode
 
@@ -87,16 +87,16 @@ class Worker:
         with self._turn:
             world = self.world
             seat = world.seats["phone"]
-            desk = NodeDesk(
+            handler = NodeHandler(
                 world.node("phone"),
                 encode(world.roster),
                 world.watch.judges["phone"].inner,
                 lambda: seat.disk,
             )
             if proven:
-                challenge, _ = desk.handle({"do": "challenge"}, world.now, world.entropy())
+                challenge, _ = handler.handle({"do": "challenge"}, world.now, world.entropy())
                 request = proof_of({**request, **challenge}, seat.identity.sign)
-            facts, step = desk.handle(request, world.now, world.entropy())
+            facts, step = handler.handle(request, world.now, world.entropy())
             reply = encode_json(facts)
             if step is not None:
                 world.perform("phone", step)

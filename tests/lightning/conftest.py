@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.warm import WarmCluster
 from worlds.btcd import FAUCET, Btcd
 from worlds.btcd import program as btcd_program
@@ -82,7 +82,7 @@ def cluster(btcd: Btcd, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lo
 @pytest.fixture(scope="module")
 def client_words(cluster: LocalCluster) -> Path:
     """The client's 24 words, in a file for `--words-file` outside its data directory."""
-    return sheet(cluster, CLIENT)
+    return seed_phrase(cluster, CLIENT)
 
 
 @pytest.fixture(scope="module")

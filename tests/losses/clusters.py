@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from e2e.owners import Owners
-from e2e.seed_phrases import sheet
+from e2e.seed_phrases import seed_phrase
 from e2e.warm import Warm
 from losses.kinds import MINE, NODES, Kind
 from stored.port_lock import alone_at
@@ -53,14 +53,14 @@ def enroll(root: Path) -> Path:
     cluster = local(root)
     cluster.create()
     cluster.accept_roster()
-    write_sheets(cluster)
+    write_seed_phrases(cluster)
     return root
 
 
-def write_sheets(cluster: LocalCluster) -> None:
+def write_seed_phrases(cluster: LocalCluster) -> None:
     """The 24 words of everybody."""
     for passphrase in cluster.root.glob("*.passphrase"):
-        sheet(cluster, passphrase.stem)
+        seed_phrase(cluster, passphrase.stem)
 
 
 def make(kind: Kind, root: Path) -> Path:
@@ -84,6 +84,6 @@ def at_rest(kind: Kind, made: Callable[[Kind], Path], root: Path) -> Iterator[Lo
             yield cluster
     else:
         cluster = unpacked(kind.archive, root)
-        write_sheets(cluster)
+        write_seed_phrases(cluster)
         with alone_at(cluster.facts["endpoint"]), cluster:
             yield cluster

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from losses.clusters import BOARDS
 from losses.kinds import MINE, NODES, Kind
-from losses.operator import RESCUE, Desk
+from losses.operator import RESCUE, Operator
 from losses.page import advice, policy, steps
 
 from assent.demo.local_cluster import COORDINATOR
@@ -25,7 +25,7 @@ WAITS = 5
 """How `assent policy set` ends where the new policy is looser."""
 
 
-def disk(desk: Desk, name: str) -> None:
+def disk(desk: Operator, name: str) -> None:
     """A node's disk dies."""
     other = next(one for one in desk.kind.members if one != name)
     desk.starts(COORDINATOR, *NODES)
@@ -42,7 +42,7 @@ def disk(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def node_for_good(desk: Desk, name: str) -> None:
+def node_for_good(desk: Operator, name: str) -> None:
     """A node is gone, and so are its words; a thief may have them."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(name, words=True)
@@ -58,7 +58,7 @@ def node_for_good(desk: Desk, name: str) -> None:
     desk.moved()
 
 
-def client(desk: Desk, _: str) -> None:
+def client(desk: Operator, _: str) -> None:
     """The only device that asks."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(desk.client)
@@ -66,7 +66,7 @@ def client(desk: Desk, _: str) -> None:
     desk.pays()
 
 
-def client_for_good(desk: Desk, _: str) -> None:
+def client_for_good(desk: Operator, _: str) -> None:
     """The client that made the wallet, and its words; the roster has another one."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(desk.client, words=True)
@@ -75,7 +75,7 @@ def client_for_good(desk: Desk, _: str) -> None:
     desk.pays()
 
 
-def person(desk: Desk, _: str) -> None:
+def person(desk: Operator, _: str) -> None:
     """The device of a person without whom nothing is paid."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("ann")
@@ -84,7 +84,7 @@ def person(desk: Desk, _: str) -> None:
     desk.pays("ann")
 
 
-def coordinator(desk: Desk, _: str) -> None:
+def coordinator(desk: Operator, _: str) -> None:
     """The only coordinator."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(COORDINATOR)
@@ -92,7 +92,7 @@ def coordinator(desk: Desk, _: str) -> None:
     desk.pays()
 
 
-def coordinator_for_good(desk: Desk, _: str) -> None:
+def coordinator_for_good(desk: Operator, _: str) -> None:
     """One coordinator and its words; the roster has another one."""
     desk.starts(COORDINATOR, "spare", *NODES)
     desk.loses(COORDINATOR, words=True)
@@ -100,7 +100,7 @@ def coordinator_for_good(desk: Desk, _: str) -> None:
     desk.pays()
 
 
-def every_coordinator_for_good(desk: Desk, _: str) -> None:
+def every_coordinator_for_good(desk: Operator, _: str) -> None:
     """All coordinators and their words, and the client too."""
     desk.loses(COORDINATOR, "spare", desk.client, words=True)
     start, _ = steps(RESCUE, "3. If there is no coordinator", 2)
@@ -109,7 +109,7 @@ def every_coordinator_for_good(desk: Desk, _: str) -> None:
     desk.gathers("home")
 
 
-def state_store(desk: Desk, name: str) -> None:
+def state_store(desk: Operator, name: str) -> None:
     """The place where a node keeps its state besides its own disk."""
     desk.keeps_state(name)
     desk.loses("store")
@@ -120,7 +120,7 @@ def state_store(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def disk_beside_store(desk: Desk, name: str) -> None:
+def disk_beside_store(desk: Operator, name: str) -> None:
     """A node's disk, while its state is kept elsewhere too."""
     desk.keeps_state(name)
     desk.loses(name)
@@ -129,7 +129,7 @@ def disk_beside_store(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def newest_records(desk: Desk, name: str) -> None:
+def newest_records(desk: Operator, name: str) -> None:
     """An old copy of a node's disk was put back."""
     folder, copy = desk.cluster.datadir(name), desk.file("copy")
     shutil.copytree(folder, copy)
@@ -145,28 +145,28 @@ def newest_records(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def every_disk(desk: Desk, printed: str) -> None:
+def every_disk(desk: Operator, printed: str) -> None:
     """Everything but a print and one sheet of words for each node that must sign."""
-    sheets = desk.burns(printed)
+    seed_phrases = desk.burns(printed)
     recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
-    for name in sheets:
+    for name in seed_phrases:
         desk.types(recover, name, home=name)
     desk.file("rescue.yaml").write_text(policy(BURNED, "3. Write a policy"))
-    for name in sheets:
+    for name in seed_phrases:
         start, give, insist = steps(BURNED, "4. Start them", 3)
         desk.types(start, name)
         desk.types(give, name)
         desk.types(insist, name, 0, NOTHING_TO_END)
     desk.place = MINE
-    desk.gathers(sheets[0])
+    desk.gathers(seed_phrases[0])
 
 
-def every_disk_but_no_words(desk: Desk, printed: str) -> None:
+def every_disk_but_no_words(desk: Operator, printed: str) -> None:
     """The same with the words of a coordinator and a client at hand: the wallet lives on."""
-    sheets = desk.burns(printed)
+    seed_phrases = desk.burns(printed)
     desk.follow(COORDINATORS, "If it was the only one", COORDINATOR, COORDINATOR)
     recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
-    for name in sheets:
+    for name in seed_phrases:
         desk.types(recover, name, home=name)
         start, give, insist = steps(DISK, "4. Give it its policy", 3)
         desk.types(start, name)
@@ -176,7 +176,7 @@ def every_disk_but_no_words(desk: Desk, printed: str) -> None:
     desk.pays()
 
 
-def all_but_one(desk: Desk, _: str) -> None:
+def all_but_one(desk: Operator, _: str) -> None:
     """Two of three nodes for good, and the client's disk; a year later the laptop signs alone."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("home", "phone", words=True)
@@ -189,7 +189,7 @@ def all_but_one(desk: Desk, _: str) -> None:
     desk.moved()
 
 
-def owner(desk: Desk, _: str) -> None:
+def owner(desk: Operator, _: str) -> None:
     """The owner; the daughter has the laptop, and a key of her own."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("home", "phone", words=True)
@@ -199,7 +199,7 @@ def owner(desk: Desk, _: str) -> None:
     desk.moved()
 
 
-def passphrase(desk: Desk, name: str) -> None:
+def passphrase(desk: Operator, name: str) -> None:
     """A node's passphrase: its disk is whole, and of no use."""
     desk.file(f"{name}.passphrase").write_text("not the one that was forgotten\n")
     refused = desk.cluster.run(name, "node", "run", passphrase=True)
@@ -209,7 +209,7 @@ def passphrase(desk: Desk, name: str) -> None:
     _pays_rebuilt(desk, name)
 
 
-def sheet(desk: Desk, name: str) -> None:
+def seed_phrase(desk: Operator, name: str) -> None:
     """A node's words, while it runs."""
     desk.starts(COORDINATOR, *NODES)
     desk.file(f"{name}.words").unlink()
@@ -217,7 +217,7 @@ def sheet(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def every_copy(desk: Desk, name: str) -> None:
+def every_copy(desk: Operator, name: str) -> None:
     """All copies of the backup. The client makes a new one, and that one brings a node back."""
     root, wallet = desk.cluster.root, desk.kind.wallet
     for copy in (*root.glob(f"*.{wallet}.json"), *root.glob("*/*/backup/*")):
@@ -226,7 +226,7 @@ def every_copy(desk: Desk, name: str) -> None:
     _pays_rebuilt(desk, name)
 
 
-def _pays_rebuilt(desk: Desk, name: str) -> None:
+def _pays_rebuilt(desk: Operator, name: str) -> None:
     """A node is made again from its words and copy.json, and signs: no other is left that could stand in."""
     desk.loses(name)
     desk.cluster.start(COORDINATOR, *(one for one in NODES if one != name))
@@ -239,7 +239,7 @@ def _pays_rebuilt(desk: Desk, name: str) -> None:
     desk.pays()
 
 
-def person_for_good(desk: Desk, _: str) -> None:
+def person_for_good(desk: Operator, _: str) -> None:
     """The only treasurer's device and words: the policies stop asking for that role."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("ann", words=True)
@@ -256,7 +256,7 @@ def person_for_good(desk: Desk, _: str) -> None:
 class Loss:
     """A story, the node that is lost in it or the print that is left, and which kinds of wallets survive it."""
 
-    story: Callable[[Desk, str], None]
+    story: Callable[[Operator, str], None]
     what: str = ""
     survives: Callable[[Kind], bool] = lambda kind: True
 
@@ -292,7 +292,7 @@ LOSSES = (
     Loss(all_but_one, survives=has_leaves),
     Loss(owner, survives=has_leaves),
     Loss(passphrase, "home"),
-    Loss(sheet, "home"),
+    Loss(seed_phrase, "home"),
     Loss(every_copy, "home"),
     Loss(person_for_good, survives=is_todays),
 )

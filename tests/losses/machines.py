@@ -99,9 +99,9 @@ class Machines:
     def keeps_state(self, name: str) -> None:
         """A node begins to keep its state on another disk too, as the first step of the page says, and all run."""
         self.file("store").mkdir()
-        place = DataDir(self.cluster.datadir(name), NETWORK)
-        place.config_file.write_text(
-            f"{place.config_file.read_text()}state_store:\n  path: {self.file('store')}\n"
+        datadir = DataDir(self.cluster.datadir(name), NETWORK)
+        datadir.config_file.write_text(
+            f"{datadir.config_file.read_text()}state_store:\n  path: {self.file('store')}\n"
         )
         self.starts(COORDINATOR, *self.cluster.nodes)
         self.waits(lambda: self.cluster.ask(name, {"do": "status"})["state_store"]["behind"] == 0)

@@ -24,7 +24,7 @@ RESCUE = "rescue-everything"
 
 
 @dataclass
-class Desk(Machines):
+class Operator(Machines):
     """Where commands are typed, and what they have shown.
 
     Args:

@@ -19,7 +19,7 @@ import pytest
 from losses.clusters import at_rest, enroll, make
 from losses.kinds import KINDS, Kind
 from losses.losses import LOSSES, Loss
-from losses.operator import Desk
+from losses.operator import Operator
 
 pytestmark = pytest.mark.slow
 
@@ -62,6 +62,6 @@ def test_the_coins_reach_their_owner(
     kind: Kind, loss: Loss, made: Callable[[Kind], Path], tmp_path: Path
 ) -> None:
     with at_rest(kind, made, tmp_path / "c") as cluster:
-        desk = Desk(cluster, kind)
+        desk = Operator(cluster, kind)
         loss.story(desk, loss.what)
         print(f"{loss}: {time.monotonic() - desk.lost_at:.0f} s")

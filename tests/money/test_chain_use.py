@@ -16,25 +16,25 @@ from chain.source import Step
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace
+from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from taproot import Network
 
 BLOCKS = a_long_chain([b"\x51\x20" + b"\x09" * 32] * 3)
 HEAD = "version: 1\nrole: client\nname: laptop\nnetwork: regtest\n"
 BACKENDS = (
-    NodePlace("[::1]:8333"),
-    ElectrumPlace("::1", 50002, True, b"\x12" * 32),
-    CorePlace("http://127.0.0.1:8332", Path('/my "odd": disk/#cookie')),
+    NodeBackend("[::1]:8333"),
+    ElectrumBackend("::1", 50002, True, b"\x12" * 32),
+    CoreBackend("http://127.0.0.1:8332", Path('/my "odd": disk/#cookie')),
 )
 
 
-def a_directory(root, role, place=None):
-    place = place or DataDir(root, "regtest")
-    place.path.mkdir(mode=0o700, parents=True)
-    place.root.chmod(0o700)
-    place.config_file.write_text(HEAD.replace("client", role))
-    place.config_file.chmod(0o600)
-    return place
+def a_directory(root, role, datadir=None):
+    datadir = datadir or DataDir(root, "regtest")
+    datadir.path.mkdir(mode=0o700, parents=True)
+    datadir.root.chmod(0o700)
+    datadir.config_file.write_text(HEAD.replace("client", role))
+    datadir.config_file.chmod(0o600)
+    return datadir
 
 
 @pytest.fixture
@@ -108,8 +108,8 @@ def test_the_node_of_a_device_has_a_backend_of_its_own(tmp_path, assent):
         assert "--node" in assent("chain", "test", "--node", code=9)[1]
         assert "assent stop" in assent("chain", "use", where(other), "--node")[1]
     assert (read_config(client).chain, read_config(node).chain) == (
-        (NodePlace(where(one)),),
-        (NodePlace(where(other)),),
+        (NodeBackend(where(one)),),
+        (NodeBackend(where(other)),),
     )
     found = assent("doctor", code=3)[0]["found"]
     assert [problem["code"] for problem in found].count("chain-away") == 2

@@ -12,7 +12,7 @@ from worlds.spends import STRANGER
 from assent._client.payment import carry, understood
 from assent.cli.call import Call
 from assent.cli.output import Output
-from assent.phone.wallet_service import Cashier, at_work
+from assent.phone.wallet_service import PhoneWalletService, at_work
 from chain.source import ChainFault
 from cluster.errors import (
     AuthenticationError,
@@ -28,13 +28,13 @@ from cluster.phone.typed import Typed
 from cluster.requests.phone_requests import (
     Draw,
     Drawn,
-    Errand,
     Holdings,
     Look,
     Pay,
+    PhoneRequest,
     Taken,
     read_result,
-    write_errand,
+    write_phone_request,
     write_result,
 )
 from cluster.requests.subject import describe
@@ -49,21 +49,24 @@ def home(tmp_path_factory):
 class Counter:
     def __init__(self, pocket):
         self.pocket, self.world = pocket, pocket.home.world
-        call = Call(Output(as_json=False), pocket.home.place.root.with_name("client"), None)
-        self.cashier = Cashier(call, self.world.keys["client"], self.world.roster)
+        call = Call(Output(as_json=False), pocket.home.datadir.root.with_name("client"), None)
+        self.wallet_service = PhoneWalletService(call, self.world.keys["client"], self.world.roster)
 
     def question(self, wish, who="node1"):
         identity = self.world.seats[who].identity if who else NOBODY
-        return write_errand(
-            Errand(self.pocket.wallet.wallet_id, os.urandom(16), wish), identity, self.world.roster
+        return write_phone_request(
+            PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish), identity, self.world.roster
         )
 
     def __call__(self, wish, who="node1"):
         question, kind = self.question(wish, who), {Look: Holdings, Draw: Drawn, Pay: Taken}[type(wish)]
-        return read_result(self.cashier.answer(question), question, self.world.roster, kind)[1]
+        return read_result(self.wallet_service.answer(question), question, self.world.roster, kind)[1]
 
     def carries(self):
-        with at_work(self.cashier.call, self.cashier.keys, self.pocket.wallet.wallet_id) as (client, found):
+        with at_work(self.wallet_service.call, self.wallet_service.keys, self.pocket.wallet.wallet_id) as (
+            client,
+            found,
+        ):
             for begun in found.payments.unfinished():
                 client.party.enter()
                 carry(client, found, begun, understood(client, found, begun.psbt, ""), 1)
@@ -107,14 +110,14 @@ def test_a_draft_is_void_once_a_command_began_a_payment(counter):
         counter(RENT)
 
 
-def test_the_door_can_neither_pay_nor_answer(counter):
+def test_the_gateway_can_neither_pay_nor_answer(counter):
     for who in ("", "coord"):
         with pytest.raises(AuthenticationError):
             counter(RENT, who)
     with pytest.raises(Refused):
         counter(Pay(counter(RENT).token), "node2")
     question, roster = counter.question(Look()), counter.world.roster
-    older = counter.cashier.answer(counter.question(Look()))
+    older = counter.wallet_service.answer(counter.question(Look()))
     made_up = write_result(counter(Look()), question, counter.world.seats["coord"].identity)
     for answer in (older, made_up, b""):
         with pytest.raises(PeerError):
@@ -122,7 +125,7 @@ def test_the_door_can_neither_pay_nor_answer(counter):
 
 
 def test_only_the_named_payers_pay(counter):
-    counter.cashier.payers = ["node2"]
+    counter.wallet_service.payers = ["node2"]
     assert counter(RENT, "node2").psbt
     assert counter(Look()).ready_sats == 300_000
     with pytest.raises(Refused, match="may not pay"):
@@ -198,6 +201,6 @@ def test_an_unanswered_payment_can_be_typed_again_days_later(counter, monkeypatc
     assert len(counter.pocket.node.pool) == 1
 
 
-def test_a_door_that_repeats_an_errand_gets_no_refusal_to_show(counter):
+def test_a_gateway_that_repeats_an_phone_request_gets_no_refusal_to_show(counter):
     question = counter.question(Pay(counter(RENT).token))
-    assert counter.cashier.answer(question) == counter.cashier.answer(question)
+    assert counter.wallet_service.answer(question) == counter.wallet_service.answer(question)

@@ -12,7 +12,7 @@ from worlds.homely import PASS, Home
 from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow
@@ -54,10 +54,10 @@ def test_one_payment_or_none(
 ) -> None:
     pocket = Pocket(home, monkeypatch, capsys)
     pocket.earn(100_000, 90_000, 80_000)
-    death, writing, send = Death(at, after=after), Book.writing, pocket.node.send
+    death, writing, send = Death(at, after=after), WalletDb.writing, pocket.node.send
 
     @contextmanager
-    def mortal(self: Book) -> Iterator[Connection]:
+    def mortal(self: WalletDb) -> Iterator[Connection]:
         with death.around(), writing(self) as db:
             yield db
 
@@ -66,7 +66,7 @@ def test_one_payment_or_none(
             send(raw)
 
     with monkeypatch.context() as patched:
-        patched.setattr(Book, "writing", mortal)
+        patched.setattr(WalletDb, "writing", mortal)
         patched.setattr(pocket.node, "send", said)
         code = run([*PAY, "--datadir", "client", *PASS, "--wait", "1s"])
     assert code == (130 if death.died else 0)

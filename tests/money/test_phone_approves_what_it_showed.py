@@ -21,11 +21,11 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer
 from cluster.peers.heads import OBJECTION_MS
-from cluster.phone.node import ANCHOR, AnchorKept
+from cluster.phone.node import ANCHOR, AnchorRecord
 from cluster.phone.paying import Paying
 from cluster.phone.world import Journal
 from cluster.records.log import Head
-from cluster.requests.phone_requests import Draw, Drawn, Taken, read_errand, write_result
+from cluster.requests.phone_requests import Draw, Drawn, Taken, read_phone_request, write_result
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
@@ -33,7 +33,7 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_scr
 def anchored(world, records, things):
     """As a phone keeps its journal, so that it need not wait for its peers."""
     head = Head().after(records)
-    return Journal(world, records, {ANCHOR: encode(AnchorKept(0, head.height, head.hash))})
+    return Journal(world, records, {ANCHOR: encode(AnchorRecord(0, head.height, head.hash))})
 
 
 @pytest.fixture(autouse=True)
@@ -47,7 +47,7 @@ def phone_with_drafts(home, *drafts):
     left = iter(drafts)
 
     async def carry(question):
-        wish = read_errand(question, home.world.roster)[1].wish
+        wish = read_phone_request(question, home.world.roster)[1].wish
         result = Drawn(bytes(16), next(left), 0) if isinstance(wish, Draw) else Taken()
         return write_result(result, question, home.world.keys["client"].identity())
 

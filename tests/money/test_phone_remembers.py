@@ -17,8 +17,8 @@ from cluster.phone.recovering import again
 from cluster.phone.vault import locked
 from cluster.phone.world import Journal
 from cluster.process.party import unseal_seed
-from cluster.records.journal import WalletKept, note, read
-from cluster.requests.phone_requests import Draw, Drawn, Taken, read_errand, write_result
+from cluster.records.journal import WalletRecord, note, read
+from cluster.requests.phone_requests import Draw, Drawn, Taken, read_phone_request, write_result
 from taproot import Network, address_to_script
 
 
@@ -28,7 +28,7 @@ def home(tmp_path_factory):
 
 
 def seed_of(home):
-    return unseal_seed(home.place, b"correct horse")
+    return unseal_seed(home.datadir, b"correct horse")
 
 
 def as_phone(home, records=None):
@@ -37,10 +37,10 @@ def as_phone(home, records=None):
     vault = Vault(locked, home.world.keys["node0"].sealing_key())
 
     def resealed(record):
-        if not isinstance(kept := read(record), WalletKept):
+        if not isinstance(kept := read(record), WalletRecord):
             return record
         sealed = vault.seal(record.wallet_id, home.wallet.recovery_data, bytes(32))
-        return note(WalletKept(kept.at_ms, kept.charter, sealed), record.wallet_id)
+        return note(WalletRecord(kept.at_ms, kept.charter, sealed), record.wallet_id)
 
     journal = Journal(world, records or [*map(resealed, seat.disk)], {})
     node = PhoneNode(seed_of(home), roster, encode(roster), journal, world)
@@ -63,7 +63,7 @@ def drafted(home, psbt):
     """With a first device that gives this draft, and says that it was never paid."""
 
     async def carry(question):
-        wish = read_errand(question, home.world.roster)[1].wish
+        wish = read_phone_request(question, home.world.roster)[1].wish
         result = Drawn(bytes(16), psbt, 0) if isinstance(wish, Draw) else Taken()
         return write_result(result, question, home.world.keys["client"].identity())
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.settings.reading import load_settings
-from cluster.walletdb.backend_config import CorePlace, ElectrumPlace, NodePlace, read_chain
+from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend, read_chain
 from policy.profile.tree import Fields, ProfileError
 
 CORE = "kind: core, url: 'http://127.0.0.1:8332'"
@@ -22,17 +22,17 @@ def read(tmp_path: Path, text: str) -> object:
 @pytest.mark.parametrize(
     ("text", "means"),
     [
-        ("192.168.1.5", (NodePlace("192.168.1.5"),)),
-        ("[a.example:8333, b.example]", (NodePlace("a.example:8333"), NodePlace("b.example"))),
-        ("{kind: electrum, url: 'ssl://e.example:50002'}", (ElectrumPlace("e.example", 50002, True),)),
+        ("192.168.1.5", (NodeBackend("192.168.1.5"),)),
+        ("[a.example:8333, b.example]", (NodeBackend("a.example:8333"), NodeBackend("b.example"))),
+        ("{kind: electrum, url: 'ssl://e.example:50002'}", (ElectrumBackend("e.example", 50002, True),)),
         (
             f"{{kind: electrum, url: 'ssl://[::1]:50002', certificate: '{'AB:' * 31}AB'}}",
-            (ElectrumPlace("::1", 50002, True, b"\xab" * 32),),
+            (ElectrumBackend("::1", 50002, True, b"\xab" * 32),),
         ),
-        (f"{{{CORE}, cookie_file: /c}}", (CorePlace("http://127.0.0.1:8332", Path("/c")),)),
+        (f"{{{CORE}, cookie_file: /c}}", (CoreBackend("http://127.0.0.1:8332", Path("/c")),)),
         (
             f"[a:1, {{{CORE}, password_file: /p}}]",
-            (NodePlace("a:1"), CorePlace("http://127.0.0.1:8332", None, Path("/p"))),
+            (NodeBackend("a:1"), CoreBackend("http://127.0.0.1:8332", None, Path("/p"))),
         ),
     ],
 )

@@ -16,8 +16,8 @@ from cluster.airgap.collector import Collector
 from cluster.airgap.series import series
 from cluster.errors import PeerError, UsageError
 from cluster.phone.airgap import Carrying
-from cluster.phone.browser import trip_acts
-from cluster.phone.world import TRIP, Journal
+from cluster.phone.browser import round_trip_acts
+from cluster.phone.world import ROUND_TRIP, Journal
 
 
 class Three(SafeWorld):
@@ -55,7 +55,7 @@ class Pocket:
         return self.world.now
 
     def act(self, name, **given):
-        return asyncio.run(trip_acts(lambda: self.carrying, {"request": self.request, **given})[name]())
+        return asyncio.run(round_trip_acts(lambda: self.carrying, {"request": self.request, **given})[name]())
 
     def export(self):
         self.act("export", to="")
@@ -110,11 +110,11 @@ def test_an_answer_that_comes_too_late_has_ended(pocket):
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("zbarimg"), reason="zbarimg is not installed")
 def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path):
-    acts = {name: partial(pocket.act, name) for name in trip_acts(None, {})}
+    acts = {name: partial(pocket.act, name) for name in round_trip_acts(None, {})}
     held = {"step": 0}  # the animation stands still for each picture
     acts["frame"] = lambda **given: pocket.act("frame", **given | held)
     acts["state"] = lambda: (
-        MEMBER | {"trips": [key.removeprefix(TRIP) for key, one in pocket.things.items() if one]}
+        MEMBER | {"trips": [key.removeprefix(ROUND_TRIP) for key, one in pocket.things.items() if one]}
     )
     worker = Worker(pocket.world, acts)
     acts = {name: partial(_in_turn, worker, act) for name, act in acts.items()}

@@ -48,7 +48,7 @@ PushManager.prototype.subscribe = async (wish) => wish;
 MAKE_PASSKEY = "import('./passkey.mjs').then(({ make }) => make('phone')).then(({ passkey }) => [...passkey])"
 
 
-class Desk:
+class Viewer:
     """A wallet of three devices, one of which is the phone in the browser."""
 
     def __init__(self, browser: Browser, policy: str = SOLO, **how: object) -> None:
@@ -81,7 +81,7 @@ class Desk:
         self.phone.sees("home asks to pay")
         return views[0]
 
-    def say(self, name: str, view: SigningView, *, yes: bool = True) -> None:
+    def send(self, name: str, view: SigningView, *, yes: bool = True) -> None:
         """The owner of another device answers there."""
 
         def answer() -> None:
@@ -92,11 +92,11 @@ class Desk:
 
 
 @pytest.fixture
-def desk(browser: Browser) -> Iterator[Callable[..., Desk]]:
-    made: list[Desk] = []
+def handler(browser: Browser) -> Iterator[Callable[..., Viewer]]:
+    made: list[Viewer] = []
 
-    def make(policy: str = SOLO, **how: object) -> Desk:
-        made.append(Desk(browser, policy, **how))
+    def make(policy: str = SOLO, **how: object) -> Viewer:
+        made.append(Viewer(browser, policy, **how))
         return made[-1]
 
     yield make
@@ -105,8 +105,10 @@ def desk(browser: Browser) -> Iterator[Callable[..., Desk]]:
         one.server.shutdown()
 
 
-def test_a_payment_is_approved_with_a_face_and_with_no_other(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_a_payment_is_approved_with_a_face_and_with_no_other(
+    handler: Callable[..., Viewer], looked: Look
+) -> None:
+    at = handler()
     looked(at.phone, "home")
     view = at.asks()
     looked(at.phone, "payment")
@@ -122,7 +124,7 @@ def test_a_payment_is_approved_with_a_face_and_with_no_other(desk: Callable[...,
     at.phone.press("Approve")
     at.phone.sees("You approved it")
     looked(at.phone, "approved")
-    at.say("home", view)
+    at.send("home", view)
     at.phone.sees("It is signed")
     looked(at.phone, "signed")
     assert view.final is not None
@@ -132,18 +134,18 @@ def test_a_payment_is_approved_with_a_face_and_with_no_other(desk: Callable[...,
     looked(at.phone, "history")
 
 
-def test_a_payment_is_refused_for_good(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_a_payment_is_refused_for_good(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     view = at.asks()
     at.phone.press("Refuse")
     at.phone.sees("It was refused")
     looked(at.phone, "refused")
-    at.say("home", view)
+    at.send("home", view)
     assert view.final is None
 
 
-def test_something_is_wrong_refuses_and_freezes_at_once(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_something_is_wrong_refuses_and_freezes_at_once(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     at.asks()
     at.phone.press("Something is wrong")
     at.phone.sees("Refused, and frozen")
@@ -159,12 +161,12 @@ def test_something_is_wrong_refuses_and_freezes_at_once(desk: Callable[..., Desk
 
 
 def test_a_request_that_others_signed_or_that_expired_says_so(
-    desk: Callable[..., Desk], looked: Look
+    handler: Callable[..., Viewer], looked: Look
 ) -> None:
-    at = desk()
+    at = handler()
     view = at.asks()
-    at.say("home", view)
-    at.say("offline", view)
+    at.send("home", view)
+    at.send("offline", view)
     at.phone.sees("It is signed by others")
     at.phone.press("Done")
     at.asks("books", life_ms=60_000)
@@ -173,8 +175,8 @@ def test_a_request_that_others_signed_or_that_expired_says_so(
     looked(at.phone, "expired")
 
 
-def test_the_number_of_the_asking_device_is_taken_over(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk(NUMBER)
+def test_the_number_of_the_asking_device_is_taken_over(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler(NUMBER)
     view = at.asks()
     looked(at.phone, "number")
     at.phone.press("Approve")
@@ -187,8 +189,8 @@ def test_the_number_of_the_asking_device_is_taken_over(desk: Callable[..., Desk]
     at.phone.sees("You approved it")
 
 
-def test_an_invoice_that_was_paid_before_is_warned_of(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_an_invoice_that_was_paid_before_is_warned_of(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     at.worker.acts["draft"] = lambda **_: {
         "spend": "ab" * 32,
         "wallet": "savings",
@@ -207,16 +209,16 @@ def test_an_invoice_that_was_paid_before_is_warned_of(desk: Callable[..., Desk],
     looked(at.phone, "pay-review-paid-before")
 
 
-def test_a_payment_that_must_wait_says_how_long(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk(WAITS)
+def test_a_payment_that_must_wait_says_how_long(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler(WAITS)
     at.asks()
     at.phone.press("Approve")
     at.phone.sees("It has to wait")
     looked(at.phone, "waits")
 
 
-def test_a_phone_opens_with_a_face_and_locks_again(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_a_phone_opens_with_a_face_and_locks_again(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     at.worker.acts["live"] = lambda secret=0: {"needs_secret": not secret}
     at.phone.press("Lock now")
     at.phone.sees("phone is locked")
@@ -227,8 +229,8 @@ def test_a_phone_opens_with_a_face_and_locks_again(desk: Callable[..., Desk], lo
     at.phone.sees("phone is locked")
 
 
-def test_each_page_behind_the_first(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_each_page_behind_the_first(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     for name, heading in (
         ("Receive", "Receive into"),
         ("Limits and grants", "Limits and grants"),
@@ -251,9 +253,9 @@ def test_each_page_behind_the_first(desk: Callable[..., Desk], looked: Look) -> 
     at.phone.reads("100 000")
 
 
-def test_what_the_page_shows_is_what_is_signed(desk: Callable[..., Desk]) -> None:
+def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -> None:
     """Random spends: the screen is read, the owner agrees, and another library reads the signed transaction."""
-    at, random = desk(ASKS), Random(17)
+    at, random = handler(ASKS), Random(17)
     for number in range(int(os.environ.get("ASSENT_SHOWN", "8"))):
         forms = [b"\x00\x14" + random.randbytes(20), b"\x00\x20" + random.randbytes(32), STRANGER]
         forms += [
@@ -278,7 +280,7 @@ def test_what_the_page_shows_is_what_is_signed(desk: Callable[..., Desk]) -> Non
         shown = "".join(at.phone.text.split())
         at.phone.press("Approve")
         at.phone.sees("You approved it")
-        at.say("home", view)
+        at.send("home", view)
         outputs = Tx.parse(view.final.tx).vout
         own = at.wallet.public.script(WalletPath(1, number))
         others = [
@@ -301,8 +303,8 @@ def test_what_the_page_shows_is_what_is_signed(desk: Callable[..., Desk]) -> Non
         at.phone.press("Done")
 
 
-def test_a_phone_subscribes_anew_at_each_start(desk: Callable[..., Desk]) -> None:
-    at, said = desk(script=PUSHES), SimpleQueue()
+def test_a_phone_subscribes_anew_at_each_start(handler: Callable[..., Viewer]) -> None:
+    at, said = handler(script=PUSHES), SimpleQueue()
     at.worker.acts["subscribe"] = lambda subscription: (
         subscription and said.put(subscription),
         {"key": "K"},
@@ -312,8 +314,8 @@ def test_a_phone_subscribes_anew_at_each_start(desk: Callable[..., Desk]) -> Non
         assert json.loads(said.get(timeout=60)) == {"userVisibleOnly": True, "applicationServerKey": "K"}
 
 
-def test_the_keyboard_alone_answers_and_news_takes_nothing_away(desk: Callable[..., Desk]) -> None:
-    at = desk(NUMBER)
+def test_the_keyboard_alone_answers_and_news_takes_nothing_away(handler: Callable[..., Viewer]) -> None:
+    at = handler(NUMBER)
     view = at.asks()
     at.phone.keys("Tab", *request_number(view.subject.request_id))
     at.phone.run("void (window.before = document.querySelector('h1'))")
@@ -338,8 +340,8 @@ def test_a_tab_of_safari_must_not_hold_a_share(browser: Browser, looked: Look) -
     phone.close()
 
 
-def test_only_one_window_holds_the_share(desk: Callable[..., Desk], looked: Look) -> None:
-    at = desk()
+def test_only_one_window_holds_the_share(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler()
     other = at.phone.another_window(at.server.url)
     other.sees("Assent is open in another window")
     looked(other, "second-window")

@@ -18,16 +18,16 @@ from worlds.wire import honest
 from cluster.audit import Finding
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
-from cluster.records.clocks import RecoveredKept
+from cluster.records.clocks import RecoveredRecord
 from cluster.records.drills import DrillSigned
-from cluster.records.heads import LineageKept, PeerDoubted, QuarantineKept
+from cluster.records.heads import LineageRecord, PeerDoubted, QuarantineRecord
 from cluster.records.journal import (
     CopyConfirmed,
-    RosterKept,
-    SignedKept,
-    UsedKept,
+    RosterRecord,
+    SignedRecord,
+    UsedRecord,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
     note,
     read,
 )
@@ -94,7 +94,7 @@ class Losses:
     def lose_coordinator(self, name: str, *, found: bool, transcript: bool) -> None:
         """Another machine starts from its words, as `assent recover --role coordinator` makes it."""
         world, at_ms = self.world, self.world.clock(name).wall_ms
-        first = (RosterKept(at_ms, encode(world.roster)), RecoveredKept(at_ms, confirmed=False))
+        first = (RosterRecord(at_ms, encode(world.roster)), RecoveredRecord(at_ms, confirmed=False))
         world.change_disk(name, [note(one) for one in first], keep=found)
         self.coordinators[name] = self.coordinators.get(name, True) and found
         if not (found or transcript):
@@ -168,7 +168,7 @@ class Losses:
         world.change_disk(name, disk)
         world.commits[name] = [height for height in kept if height <= len(disk)]
         if both:
-            lineages = [one.lineage for one in map(read, disk) if isinstance(one, LineageKept)]
+            lineages = [one.lineage for one in map(read, disk) if isinstance(one, LineageRecord)]
             world.anchors[name].write(Head().after(disk), max(lineages, default=0))
         world.restart(name)
         return True
@@ -183,12 +183,12 @@ class Losses:
         acks = next(b.acks for b in map(read, self.world.made.disks[name]) if isinstance(b, WalletComplete))
         sealed = vault.seal(wallet_id, wallet.recovery_data, world.entropy())
         return [
-            note(RosterKept(at_ms, encode(world.roster))),
-            note(RecoveredKept(at_ms, confirmed=False)),
-            note(WalletKept(at_ms, encode(wallet.charter), sealed), wallet_id),
+            note(RosterRecord(at_ms, encode(world.roster))),
+            note(RecoveredRecord(at_ms, confirmed=False)),
+            note(WalletRecord(at_ms, encode(wallet.charter), sealed), wallet_id),
             note(CopyConfirmed(at_ms, vault.acknowledge(again, world.entropy())), wallet_id),
             note(WalletComplete(at_ms, acks), wallet_id),
-            note(UsedKept(at_ms, wallet.next_receive, wallet.next_change), wallet_id),
+            note(UsedRecord(at_ms, wallet.next_receive, wallet.next_change), wallet_id),
         ]
 
     def _wallet_of_a_peer(self, name: str) -> Wallet:
@@ -256,7 +256,7 @@ class Losses:
         for name in self._honest():
             for body in map(read, self.world.seats[name].disk):
                 match body:
-                    case QuarantineKept() if name not in self.changed:
+                    case QuarantineRecord() if name not in self.changed:
                         return f"{name}: quarantined with its newest disk"
                     case PeerDoubted(node=node, code=code) if node in sound:
                         return f"{name}: {code} is said of {sound[node]}, which did nothing"
@@ -271,15 +271,15 @@ class Losses:
             shut, exhausted = False, False
             for body in map(read, self.world.seats[name].disk):
                 match body:
-                    case QuarantineKept():
+                    case QuarantineRecord():
                         shut, exhausted = True, False
-                    case RecoveredKept():
+                    case RecoveredRecord():
                         exhausted = True
-                    case LineageKept() if shut and not exhausted:
+                    case LineageRecord() if shut and not exhausted:
                         self.wrong = self.wrong or f"{name}: went on after a quarantine with its old budgets"
-                    case LineageKept():
+                    case LineageRecord():
                         shut = False
-                    case SignedKept() | DrillSigned() if shut:
+                    case SignedRecord() | DrillSigned() if shut:
                         self.wrong = self.wrong or f"{name}: signed in quarantine"
                     case _:
                         pass

@@ -18,7 +18,7 @@ from cluster.messages.kinds import Decision
 from cluster.node.orders import Orders
 from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
-from cluster.records.journal import ClosedKept, CosigningKept, FinalKept, RequestKept, SignedKept
+from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord, SignedRecord
 from cluster.records.log import NO_WALLET
 from cluster.storage.store import Store
 
@@ -43,7 +43,7 @@ def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
     honest = Turn.note
 
     def note(self: Turn, body: Any, wallet_id: bytes = NO_WALLET) -> None:
-        if self._mouth.public == who and isinstance(body, kinds):
+        if self._message_signer.public == who and isinstance(body, kinds):
             self._apply(body, wallet_id)
         else:
             honest(self, body, wallet_id)
@@ -53,12 +53,12 @@ def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
 
 def forgets_requests() -> AbstractContextManager[Any]:
     """A coordinator that acknowledges requests, and has them in memory only."""
-    return _not_noting(_COORDINATOR, RequestKept, FinalKept, ClosedKept, CosigningKept)
+    return _not_noting(_COORDINATOR, RequestRecord, FinalRecord, ClosedRecord, CosigningRecord)
 
 
 def keeps_no_psigs() -> AbstractContextManager[Any]:
     """A node that sends partial signatures without writing them down."""
-    return _not_noting(_ME, SignedKept)
+    return _not_noting(_ME, SignedRecord)
 
 
 @contextmanager

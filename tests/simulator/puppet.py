@@ -9,7 +9,7 @@ from simulator.simulated import Simulated
 from simulator.weather import Network, kinds_of
 from worlds.wire import Envelope
 
-from cluster.messages.codec import BadLetter, Mouth, header_of, open_letter
+from cluster.messages.codec import BadMessage, MessageSigner, header_of, open_message
 from cluster.messages.kinds import (
     Body,
     Final,
@@ -18,7 +18,7 @@ from cluster.messages.kinds import (
     Order,
     OrderEntry,
     Propose,
-    SignedLetter,
+    SignedMessage,
 )
 
 
@@ -27,7 +27,9 @@ class Puppet:
 
     def __init__(self, world: Simulated, network: Network, random: Random) -> None:
         self.world, self.network, self.random = world, network, random
-        self.mouth = Mouth(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
+        self.message_signer = MessageSigner(
+            world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4
+        )
 
     def strike(self) -> None:
         """One attack."""
@@ -57,15 +59,15 @@ class Puppet:
             return
         envelope = orders[-1]
         coordinator = self.world.seats["coord"].identity.public
-        letter = open_letter(envelope.letter, envelope.signature, coordinator)
-        assert isinstance(letter.body, Order)
-        request_id = letter.header.request_id
-        for mine in letter.body.entries:
+        message = open_message(envelope.letter, envelope.signature, coordinator)
+        assert isinstance(message.body, Order)
+        request_id = message.header.request_id
+        for mine in message.body.entries:
             sender = header_of(mine.nonces.letter).sender
             others = [
                 one for one in self._offers(request_id) if header_of(one.nonces.letter).sender != sender
             ]
-            chosen = self.random.sample(others, min(len(others), len(letter.body.entries) - 1))
+            chosen = self.random.sample(others, min(len(others), len(message.body.entries) - 1))
             members = [m.identity for m in self.world.made.wallet.charter.members]
             entries = sorted(
                 (mine, *chosen), key=lambda one: members.index(header_of(one.nonces.letter).sender)
@@ -82,7 +84,7 @@ class Puppet:
                 next((e for e in reversed(said.get(kind, [])) if _about(e) == request_id), None)
                 for kind in (Kind.VERDICT, Kind.NONCES)
             ]
-            pair = [SignedLetter(e.letter, e.signature) for e in newest if e is not None]
+            pair = [SignedMessage(e.letter, e.signature) for e in newest if e is not None]
             if len(pair) == 2:
                 found.append(OrderEntry(*pair))
         return found
@@ -96,13 +98,13 @@ class Puppet:
             if verdicts and nonces:
                 back = self.random.randint(1, 4)
                 chosen = (verdicts[-min(back, len(verdicts))], nonces[-min(back, len(nonces))])
-                entries.append(OrderEntry(*(SignedLetter(e.letter, e.signature) for e in chosen)))
+                entries.append(OrderEntry(*(SignedMessage(e.letter, e.signature) for e in chosen)))
         return entries
 
     def _about(self, entries: list[OrderEntry]) -> bytes:
         try:
             return header_of(entries[0].nonces.letter).request_id
-        except BadLetter:
+        except BadMessage:
             return bytes(32)
 
     def nonces(self) -> None:
@@ -116,10 +118,10 @@ class Puppet:
         if not self.world.views:
             return
         view = self.random.choice(self.world.views)
-        letter = bytearray(view.request.letter)
+        message = bytearray(view.request.letter)
         if self.random.random() < 0.7:
-            letter[self.random.randrange(len(letter))] ^= 1 << self.random.randrange(8)
-        signed = msgspec.structs.replace(view.request, letter=bytes(letter))
+            message[self.random.randrange(len(message))] ^= 1 << self.random.randrange(8)
+        signed = msgspec.structs.replace(view.request, letter=bytes(message))
         self._tell(self._node(), Kind.PROPOSE, Propose(signed), view.subject.request_id)
 
     def final(self) -> None:
@@ -134,7 +136,7 @@ class Puppet:
 
     def _tell(self, node: str, kind: Kind, body: Body, request_id: bytes) -> None:
         world = self.world
-        signed = self.mouth.say(
+        signed = self.message_signer.send(
             kind,
             world.seats[node].identity.public,
             body,

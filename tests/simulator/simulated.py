@@ -22,9 +22,9 @@ from cluster.machine.step import Now, Outgoing, Step
 from cluster.messages.codec import encode
 from cluster.node.node import Node
 from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import RosterKept, note
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Head, Record
-from cluster.records.past import Chain
+from cluster.records.past import RecordLog
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
 from cluster.storage.archive import Archive
@@ -99,7 +99,7 @@ class Cluster(World):
     def restart(self, name: str) -> None:
         disk = self.seats[name].disk
         if not disk and name not in self.clients:
-            disk.append(note(RosterKept(self.now.wall_ms, encode(self.roster))))
+            disk.append(note(RosterRecord(self.now.wall_ms, encode(self.roster))))
         super().restart(name)
 
 
@@ -202,7 +202,7 @@ class Simulated(Cluster):
             pass
         super().snapshot(name, kept_ms)
 
-    def chain(self, name: str) -> Chain:
+    def chain(self, name: str) -> RecordLog:
         disk = self.seats[name].disk
         if not isinstance(disk, Disk):
             return super().chain(name)

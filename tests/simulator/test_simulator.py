@@ -20,9 +20,9 @@ from simulator.ranges import Told, seeds_of, tell
 from simulator.seeds import run_seed
 
 from cluster.messages.statements import Statement
-from cluster.node.rebuilding import HoldingDesk
-from cluster.peers.heads import HeadDesk
-from cluster.peers.heartbeats import BeatDesk
+from cluster.node.rebuilding import HoldingHandler
+from cluster.peers.heads import HeadHandler
+from cluster.peers.heartbeats import BeatHandler
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -79,12 +79,12 @@ def _always_two_lives(_: Lives, said: Statement) -> Doubt:
 
 
 BROKEN = {
-    "nobody compares": (HeadDesk, "_compare", lambda *_: None, "was not noticed"),
-    "quarantine holds nothing": (HeadDesk, "held", lambda *_: None, "signed in quarantine"),
-    "budgets stay": (HeadDesk, "_exhaust", lambda *_: None, "with its old budgets"),
-    "nodes give nothing back": (HoldingDesk, "_tell_wallet", lambda *_: None, "was not signed"),
+    "nobody compares": (HeadHandler, "_compare", lambda *_: None, "was not noticed"),
+    "quarantine holds nothing": (HeadHandler, "held", lambda *_: None, "signed in quarantine"),
+    "budgets stay": (HeadHandler, "_exhaust", lambda *_: None, "with its old budgets"),
+    "nodes give nothing back": (HoldingHandler, "_tell_wallet", lambda *_: None, "was not signed"),
     "every peer looks like two": (Lives, "_fork", _always_two_lives, "which did nothing"),
-    "nobody is echoed": (BeatDesk, "_echo", lambda *_: b"", "does not hear"),
+    "nobody is echoed": (BeatHandler, "_echo", lambda *_: b"", "does not hear"),
 }
 
 

@@ -11,10 +11,10 @@ from worlds.evil import resigned
 from worlds.wire import Envelope, Hook, honest, rough
 from worlds.world import World
 
-from cluster.messages.codec import open_letter
+from cluster.messages.codec import open_message
 from cluster.messages.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
 
-KEPT_LETTERS = 500
+KEPT_MESSAGES = 500
 """So many letters an eavesdropper keeps."""
 
 WEATHERS = ("fair", "rain", "storm", "slow", "split")
@@ -53,7 +53,7 @@ class Liar:
         body = None
         if kind in {Kind.PARTIAL_SIGNATURES, Kind.NONCES, Kind.VERDICT, Kind.HEARTBEAT}:
             public = world.seats[envelope.sender].identity.public
-            body = open_letter(envelope.letter, envelope.signature, public).body
+            body = open_message(envelope.letter, envelope.signature, public).body
         match self.mood, body:
             case "silent", _:
                 return
@@ -123,7 +123,7 @@ class Network:
         liar = self.liars.get(envelope.sender)
         for bent in [envelope] if liar is None else liar.bend(self.world, envelope):
             self.kept.append(msgspec_copy(bent))
-            del self.kept[:-KEPT_LETTERS]
+            del self.kept[:-KEPT_MESSAGES]
             yield from self.hook(bent)
 
 

@@ -16,7 +16,7 @@ from cluster.messages.codec import decode
 from cluster.offline.pool import Pools
 from cluster.process import party as parties
 from cluster.process.offline_node import premises
-from cluster.records.offline import PoolKept
+from cluster.records.offline import PoolRecord
 from cluster.storage.reading import read_chain
 
 pytestmark = pytest.mark.slow
@@ -90,7 +90,9 @@ def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):
     [status] = devices.told("offline", "offline", "status", passphrase=True)["wallets"]
     assert status["pool"] == {"left": 8, "size": 8}
     rows = read_chain(devices.place("home").beside("coordinator").database).rows
-    [published] = [decode(row.record.body, PoolKept).pool.letter for row in rows if row.record.kind == "pool"]
+    [published] = [
+        decode(row.record.body, PoolRecord).pool.letter for row in rows if row.record.kind == "pool"
+    ]
     place = devices.place("offline")
     seed = parties.unseal_seed(place, (devices.root / "offline.passphrase").read_bytes().strip())
     with parties.opened(place, "node") as party, premises(party, party.keys(seed)) as offline:

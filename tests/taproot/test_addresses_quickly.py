@@ -45,14 +45,14 @@ def test_what_the_careful_one_refuses_the_quick_one_never_takes() -> None:
         address = script_to_address(frame + RANDOM.randbytes(length), Network.REGTEST)
         assert address is not None
         for _ in range(150):
-            place, letter = (
+            place, message = (
                 RANDOM.randrange(len(address)),
                 RANDOM.choice("qpzry9x8gf2tvdw0s3jn54khce6mua7lB1 "),
             )
             kept = address[place + 1 :]
             for text in (
-                f"{address[:place]}{letter}{kept}",
+                f"{address[:place]}{message}{kept}",
                 address[:place] + kept,
-                address[:place] + letter + address[place:],
+                address[:place] + message + address[place:],
             ):
                 assert _quickly(text, Network.REGTEST) in {b"", careful(text, Network.REGTEST)}

@@ -15,6 +15,6 @@ def test_another_library_gives_the_same(text: str) -> None:
     assert with_checksum(text) == add_checksum(text)
 
 
-def test_other_letters_have_none() -> None:
+def test_other_messages_have_none() -> None:
     with pytest.raises(ValueError, match="substring"):
         with_checksum("tr(é)")

@@ -38,7 +38,7 @@ def wallet(label: str) -> PublicWallet:
     return PublicWallet.of_key(Network.REGTEST, key, tagged_hash("test/chain-code", label.encode()))
 
 
-def test_a_public_key_may_hold_any_letters() -> None:
+def test_a_public_key_may_hold_any_messages() -> None:
     found = branch_scripts(add_checksum(f"tr({ORIGIN}/<0;1>/*)"), range(2), Network.REGTEST)
     assert [len(branch) for branch in found] == [2, 2]
 

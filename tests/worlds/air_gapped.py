@@ -8,17 +8,17 @@ from msgspec.structs import replace
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.messages.codec import encode, seal_letter, stored_letter
-from cluster.messages.offline import TRIP_MS, BundleAsk
+from cluster.messages.codec import encode, seal_message, stored_message
+from cluster.messages.offline import ROUND_TRIP_MS, BundleAsk
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown
 from cluster.node.vault import Vault
 from cluster.offline.attend import Wishes, attend
 from cluster.offline.envelope import Back, There, unwrap, wrap
 from cluster.offline.judge import OfflineJudge
-from cluster.offline.round_trip import Brought, Premises, Visit
+from cluster.offline.round_trip import Brought, OfflineRun, Premises
 from cluster.offline.told import trouble
-from cluster.records.journal import SignedKept, read
+from cluster.records.journal import SignedRecord, read
 from cluster.records.listed import Listed
 from cluster.requests.subject import request_number
 from cluster.roster.roster import digest
@@ -44,7 +44,7 @@ class Keeper:
     asked: int = 0
     writes_left: int = -1
     """After so many writes to its disk the power fails."""
-    visit: Visit | None = None
+    visit: OfflineRun | None = None
 
     def tell(self, text):
         self.screen.append(text)
@@ -124,7 +124,7 @@ class SafeWorld(PolicedWorld):
         name = name or self.offline[-1]
         keeper = self.keepers[name]
         brought = Brought.read(unwrap(bundle).bundle, self.roster, self.key(name))
-        keeper.visit = Visit(self.premises(name, brought.header.sender), brought)
+        keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
         answer = attend(keeper.visit, keeper, Wishes(**wishes))
         for pool in keeper.visit.pools.moved.values():
@@ -151,7 +151,7 @@ class SafeWorld(PolicedWorld):
 
         return Premises(node, vault, judge, chain, keeper, commit, self.entropy)
 
-    def trip(self, view=None, *names, **wishes):
+    def round_trip(self, view=None, *names, **wishes):
         answer = self.visit(self.export(view, *names), *names[:1], **wishes)
         return answer and self.hand_in(answer)
 
@@ -173,7 +173,7 @@ class SafeWorld(PolicedWorld):
         for _ in range(3):
             self.online_owners(view.charter)
             for name in self.offline:
-                self.trip(None, name)
+                self.round_trip(None, name)
         assert self.run(lambda: view.wallet is not None)
         self.wallet, self.visits = view.wallet, 0
         return self
@@ -181,7 +181,10 @@ class SafeWorld(PolicedWorld):
     def asks(self, psbt=None, *, leaf="", **terms):
         """A payment to a friend that may wait for a week, once the online nodes have judged it."""
         view = self.request(
-            self.wallet, psbt or payment(self.wallet, script=STRANGER, **terms), life_ms=TRIP_MS, leaf=leaf
+            self.wallet,
+            psbt or payment(self.wallet, script=STRANGER, **terms),
+            life_ms=ROUND_TRIP_MS,
+            leaf=leaf,
         )
         self.run(ms=1_500)
         return view
@@ -199,7 +202,7 @@ class SafeWorld(PolicedWorld):
         """Whether the client has a transaction that it verified whole."""
         return self.run(lambda: view.final is not None, ms=30_000)
 
-    def signed(self, name) -> list[SignedKept]:
+    def signed(self, name) -> list[SignedRecord]:
         return [read(one) for one in self.seats[name].disk if one.kind == "signed"]
 
 
@@ -210,12 +213,14 @@ def needing(role, policy=FRIENDS):
 
 def forged(world, signed, /, header=None, by="", **body):
     """A letter with something else in it, truly signed by its sender or by another."""
-    letter = stored_letter(signed)
-    identity = world.seats[by or world.roster.name_of(letter.header.sender)].identity
-    return seal_letter(
-        replace(letter.header, sender=identity.public, **header or {}), replace(letter.body, **body), identity
+    message = stored_message(signed)
+    identity = world.seats[by or world.roster.name_of(message.header.sender)].identity
+    return seal_message(
+        replace(message.header, sender=identity.public, **header or {}),
+        replace(message.body, **body),
+        identity,
     )
 
 
 def body(signed):
-    return stored_letter(signed).body
+    return stored_message(signed).body

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import BadLetter, decode, encode, header_of, open_letter, seal_letter
-from cluster.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedLetter
+from cluster.messages.codec import BadMessage, decode, encode, header_of, open_message, seal_message
+from cluster.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedMessage
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.scheme import Signer
@@ -41,7 +41,7 @@ class Alterer:
     said: dict[tuple[str, Kind], deque[Envelope]] = field(default_factory=dict)
     seen: dict[int, deque[bytes]] = field(default_factory=lambda: defaultdict(lambda: deque(maxlen=KEPT)))
 
-    def hear(self, envelope: Envelope) -> None:
+    def receive(self, envelope: Envelope) -> None:
         """Keep a letter, and every byte string in it."""
         key = envelope.sender, envelope.kind
         self.said.setdefault(key, deque(maxlen=KEPT)).append(envelope)
@@ -113,13 +113,13 @@ class Liars(Alterer):
     def altered(self, envelope: Envelope) -> Envelope:
         """This letter with something else in it, under the same number; as it was where that would be too large."""
         seat = self.world.seats[envelope.sender]
-        opened = open_letter(envelope.letter, envelope.signature, seat.identity.public)
+        opened = open_message(envelope.letter, envelope.signature, seat.identity.public)
         return self._sealed(envelope, *self._changed(opened.header, opened.body))
 
     def anew(self, envelope: Envelope, *, addressee: str = "", changed: bool = True) -> Envelope:
         """The same as if it were said now, by a program beside the machine's own."""
         seat = self.world.seats[envelope.sender]
-        opened = open_letter(envelope.letter, envelope.signature, seat.identity.public)
+        opened = open_message(envelope.letter, envelope.signature, seat.identity.public)
         header, body = self._changed(opened.header, opened.body) if changed else (opened.header, opened.body)
         self.sequence += 1
         to = addressee or envelope.addressee
@@ -165,25 +165,25 @@ class Liars(Alterer):
 
     def another(self, value: Any) -> Any:
         """A letter inside is changed and signed anew, where its sender is a liar too, or is exchanged for its like."""
-        if not isinstance(value, SignedLetter) or self.random.random() < 0.2:
+        if not isinstance(value, SignedMessage) or self.random.random() < 0.2:
             return super().another(value)
         try:
             header = header_of(value.letter)
             name = self._by_key[header.sender]
-            opened = open_letter(value.letter, value.signature, header.sender)
-        except (BadLetter, KeyError):
+            opened = open_message(value.letter, value.signature, header.sender)
+        except (BadMessage, KeyError):
             return value  # it was changed before
         if name in self.names and self.random.random() < 0.8:
             as_said = Envelope(name, name, value.letter, value.signature)
             changed = self._sealed(as_said, *self._changed(opened.header, opened.body))
-            return SignedLetter(changed.letter, changed.signature)
+            return SignedMessage(changed.letter, changed.signature)
         likes = [one for (_, kind), many in self.said.items() if kind is header.kind for one in many]
         like = self.random.choice(likes) if likes else value
-        return SignedLetter(like.letter, like.signature)
+        return SignedMessage(like.letter, like.signature)
 
     def _sealed(self, envelope: Envelope, header: Header, body: Body) -> Envelope:
         try:
-            signed = seal_letter(header, body, self.world.seats[envelope.sender].identity)
+            signed = seal_message(header, body, self.world.seats[envelope.sender].identity)
         except (ValueError, OverflowError):  # larger than its kind may be, or than a number can
             return envelope
         return Envelope(

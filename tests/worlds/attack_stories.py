@@ -14,9 +14,9 @@ from worlds.siege import BTC, DAY_MS, HOUR_MS, Siege, jumped
 
 from cluster.judge.grants import GrantBody, sign_grant
 from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedLetter, Verdict
+from cluster.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedMessage, Verdict
 from cluster.node.owner_commands import ClockConfirmed, Freeze, GrantGiven
-from cluster.records.clocks import RecoveredKept
+from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import note
 from cluster.requests.subject import Subject
 from taproot import Payment, WalletPath
@@ -24,9 +24,9 @@ from taproot import Payment, WalletPath
 # Stories for both sets.
 
 
-def _letter(s: Siege, *, psbt: bytes, request_id: bytes, wallet_id: bytes = b"") -> SignedLetter:
+def _message(s: Siege, *, psbt: bytes, request_id: bytes, wallet_id: bytes = b"") -> SignedMessage:
     """A client signs a request under any id."""
-    return s.mouth("desk").say(
+    return s.message_signer("desk").send(
         Kind.REQUEST,
         s.world.seats["coord"].identity.public,
         Request(psbt, "", bytes(32)),
@@ -37,21 +37,21 @@ def _letter(s: Siege, *, psbt: bytes, request_id: bytes, wallet_id: bytes = b"")
 
 
 def _new_id(s: Siege) -> str:
-    return s.said(_letter(s, psbt=good(s), request_id=b"\x09" * 32))
+    return s.said(_message(s, psbt=good(s), request_id=b"\x09" * 32))
 
 
 def _other_wallet(s: Siege) -> str:
-    return s.said(_letter(s, psbt=good(s), request_id=b"\x09" * 32, wallet_id=b"\x09" * 32))
+    return s.said(_message(s, psbt=good(s), request_id=b"\x09" * 32, wallet_id=b"\x09" * 32))
 
 
-def _changed_letter(s: Siege) -> str:
+def _changed_message(s: Siege) -> str:
     _, request = s.request(good(s))
-    letter = bytearray(request.letter)
-    letter[letter.index(payee(s)) + 5] ^= 1
-    return s.said(SignedLetter(bytes(letter), request.signature))
+    message = bytearray(request.letter)
+    message[message.index(payee(s)) + 5] ^= 1
+    return s.said(SignedMessage(bytes(message), request.signature))
 
 
-def asked(s: Siege, psbt: bytes) -> tuple[Subject, SignedLetter]:
+def asked(s: Siege, psbt: bytes) -> tuple[Subject, SignedMessage]:
     """A request that every node has."""
     subject, request = s.request(psbt)
     assert subject is not None
@@ -64,7 +64,7 @@ def _willing(s: Siege) -> tuple[str, ...]:
     return ("treasury", "operations", "audit") if s.roles == ENTERPRISE else ("home", "phone")
 
 
-def _entries(s: Siege, roles: tuple[str, ...], request: SignedLetter) -> tuple[OrderEntry, ...]:
+def _entries(s: Siege, roles: tuple[str, ...], request: SignedMessage) -> tuple[OrderEntry, ...]:
     return tuple(s.evil.entry(s.names[role], request) for role in roles)
 
 
@@ -139,7 +139,7 @@ STORIES: dict[str, Attack] = {
     "an expired request": lambda s: s.said(s.request(good(s), life_ms=-1)[1]),
     "under an id of its own": _new_id,
     "about another wallet": _other_wallet,
-    "a letter changed on its way": _changed_letter,
+    "a letter changed on its way": _changed_message,
     "approvals of another request": _other_approvals,
     "one approval of another request": _one_approval_of_another,
     "one node twice": _one_twice,
@@ -212,10 +212,10 @@ def forged(s: Siege, role: str, subject: Subject, like: OrderEntry) -> OrderEntr
     verdict, nonces = open_inner(like.verdict, Kind.VERDICT), open_inner(like.nonces, Kind.NONCES)
     assert isinstance(verdict.body, Verdict)
     assert isinstance(nonces.body, Nonces)
-    mouth, to = s.mouth(role), s.world.seats["coord"].identity.public
+    message_signer, to = s.message_signer(role), s.world.seats["coord"].identity.public
 
-    def say(kind: Kind, body: Verdict | Nonces) -> SignedLetter:
-        return mouth.say(
+    def send(kind: Kind, body: Verdict | Nonces) -> SignedMessage:
+        return message_signer.send(
             kind, to, body, wallet_id=s.wallet.wallet_id, request_id=subject.request_id,
             expires_at_ms=s.world.now.wall_ms + 60_000,
         )  # fmt: skip
@@ -225,7 +225,7 @@ def forged(s: Siege, role: str, subject: Subject, like: OrderEntry) -> OrderEntr
         policy_digest=s.world.node(s.names[role]).policies.profiles.digest_for(bytes(32)),
         roles=(),
     )
-    return OrderEntry(say(Kind.VERDICT, approval), say(Kind.NONCES, nonces.body))
+    return OrderEntry(send(Kind.VERDICT, approval), send(Kind.NONCES, nonces.body))
 
 
 def _evil_phone(s: Siege) -> str:
@@ -316,7 +316,7 @@ def _recovered(s: Siege) -> str:
     """A restored disk knows nothing of what it signed."""
     name = s.names["home"]
     s.world.stop(name)
-    s.world.seats[name].disk.append(note(RecoveredKept(s.world.now.wall_ms, confirmed=False)))
+    s.world.seats[name].disk.append(note(RecoveredRecord(s.world.now.wall_ms, confirmed=False)))
     s.world.restart(name)
     s.world.answer(name, ClockConfirmed())
     return s.asks(good(s))
@@ -418,7 +418,7 @@ def _young(s: Siege) -> str:
     return s.asks(good(s))
 
 
-def _a_desks_day(s: Siege) -> str:
+def _a_handlers_day(s: Siege) -> str:
     spent(s, 2, 2 * BTC, BUSINESS)
     return s.asks(pay(s, BTC, 1))
 
@@ -522,7 +522,7 @@ ENTERPRISE_STORIES: dict[str, Attack] = {
     "at night with a clock set back": _evening,
     "a payee of today": _young,
     "wages in an invoice": lambda s: s.asks(s.psbt(Payment(SUPPLIER, TENTH), Payment(PAYROLL, TENTH))),
-    "more than a desk may in a day": _a_desks_day,
+    "more than a desk may in a day": _a_handlers_day,
     "more than all may in a day": _a_full_day,
     "wages twice in a month": _wages_again,
     "a large one that one treasurer wants": lambda s: _large(s, "bob"),

@@ -6,13 +6,13 @@ from worlds.policed import PolicedWorld
 from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
-from cluster.messages.codec import Mouth
-from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedLetter
-from cluster.messages.kinds import Body as LetterBody
+from cluster.messages.codec import MessageSigner
+from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
+from cluster.messages.kinds import Body as MessageBody
 from cluster.node.own_changes import Pending
 from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.node.peer_changes import Heard
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.records.log import NO_WALLET, Body
 
 HOUR_MS = 3_600_000
@@ -79,7 +79,9 @@ class ChangingWorld(PolicedWorld):
 
     def complaints(self, name: str) -> list[str]:
         """The codes of the complaints on a machine's disk."""
-        return [entry.code for entry in self.kept(name, ComplaintKept) if isinstance(entry, ComplaintKept)]
+        return [
+            entry.code for entry in self.kept(name, ComplaintRecord) if isinstance(entry, ComplaintRecord)
+        ]
 
     # What happens.
 
@@ -89,7 +91,7 @@ class ChangingWorld(PolicedWorld):
         self.run(ms=100)
         return self.pending(name)
 
-    def say(self, name: str, change_id: bytes, yes: bool) -> None:
+    def send(self, name: str, change_id: bytes, yes: bool) -> None:
         """An owner answers a change, and the letters arrive."""
         self.answer(name, Answer(change_id, yes))
         self.run(ms=100)
@@ -118,15 +120,15 @@ class ChangingWorld(PolicedWorld):
         self,
         author: TestIdentity,
         kind: Kind,
-        body: LetterBody,
+        body: MessageBody,
         *,
         wallet_id: bytes = NO_ID,
         to: str = "coord",
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """A letter that somebody signs, whatever it says."""
         self._boots = getattr(self, "_boots", 0) + 1
-        mouth = Mouth(author, self.roster.cluster_id, self._boots.to_bytes(16, "big"))
-        return mouth.say(
+        message_signer = MessageSigner(author, self.roster.cluster_id, self._boots.to_bytes(16, "big"))
+        return message_signer.send(
             kind,
             self.seats[to].identity.public,
             body,
@@ -136,23 +138,23 @@ class ChangingWorld(PolicedWorld):
 
     def consent(
         self, author: TestIdentity, change_id: bytes, yes: bool = True, *, node: str = "node0"
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """A signed consent to, or a no to, whatever change it names."""
         body = PolicyConsent(self.seats[node].identity.public, change_id, yes)
         return self.letter(author, Kind.POLICY_CONSENT, body)
 
-    def hand_over(self, name: str, author: TestIdentity, letter: SignedLetter) -> None:
+    def hand_over(self, name: str, author: TestIdentity, message: SignedMessage) -> None:
         """Put a letter before a machine as it came from its author's line, and let things happen."""
         machine = self.seats[name].machine
         assert machine is not None
-        step = machine.receive(author.public, letter.letter, letter.signature, self.now, self.entropy())
+        step = machine.receive(author.public, message.letter, message.signature, self.now, self.entropy())
         self.perform(name, step)
         self.run(ms=100)
 
-    def relay(self, name: str, letter: SignedLetter) -> None:
+    def relay(self, name: str, message: SignedMessage) -> None:
         """The coordinator carries a consent to a node, whoever signed it."""
         coord = self.identity("coord")
-        body = PolicyRelay(int(Kind.POLICY_CONSENT), letter)
+        body = PolicyRelay(int(Kind.POLICY_CONSENT), message)
         self.hand_over(name, coord, self.letter(coord, Kind.POLICY_RELAY, body, to=name))
 
     def identity(self, name: str) -> TestIdentity:

@@ -14,7 +14,7 @@ from worlds.world import Crash, ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Now
-from cluster.messages.kinds import Decision, Kind, NonceRequest, Order, OrderEntry, Propose, SignedLetter
+from cluster.messages.kinds import Decision, Kind, NonceRequest, Order, OrderEntry, Propose, SignedMessage
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -35,7 +35,7 @@ class Chaos:
         self.world = self.make_world()
         self.wallet: Wallet = self.world.make_wallet()
         self.world.hook = self.keep
-        self.mouth = EvilCoordinator(self.world).mouth
+        self.message_signer = EvilCoordinator(self.world).message_signer
         self.world.restart("coord")
 
     def make_world(self) -> World:
@@ -94,7 +94,7 @@ class Chaos:
             nonces = [e for e in mine if e.kind is Kind.NONCES]
             if verdicts and nonces:
                 chosen = (verdicts[-1 - old % len(verdicts)], nonces[-1 - old % len(nonces)])
-                entries.append(OrderEntry(*(SignedLetter(e.letter, e.signature) for e in chosen)))
+                entries.append(OrderEntry(*(SignedMessage(e.letter, e.signature) for e in chosen)))
         if entries:
             self.evil(to, Kind.ORDER, Order(tuple(entries)), which)
 
@@ -109,7 +109,7 @@ class Chaos:
         if not self.views:
             return
         world = self.world
-        signed = self.mouth.say(
+        signed = self.message_signer.send(
             kind,
             world.seats[to].identity.public,
             body,

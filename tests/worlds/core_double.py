@@ -36,7 +36,7 @@ class CoreDouble:
         self.asked: list[str] = []
         double = self
 
-        class Door(BaseHTTPRequestHandler):
+        class Gateway(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
 
             def do_POST(self) -> None:
@@ -59,7 +59,7 @@ class CoreDouble:
             def log_message(self, *words: object) -> None:
                 """Say nothing."""
 
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), Door)
+        self._server = ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
         self.port = self._server.server_port
 
     def __enter__(self) -> Self:

@@ -10,7 +10,7 @@ from worlds.wire import Envelope
 from worlds.world import START_MS, World
 
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import Letter, Mouth, encode, open_letter, seal_letter
+from cluster.messages.codec import Message, MessageSigner, encode, open_message, seal_message
 from cluster.messages.kinds import (
     NO_ID,
     Body,
@@ -20,10 +20,10 @@ from cluster.messages.kinds import (
     Order,
     OrderEntry,
     Propose,
-    SignedLetter,
+    SignedMessage,
 )
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import SignedKept, read
+from cluster.records.journal import SignedRecord, read
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter
 
@@ -38,7 +38,9 @@ class EvilCoordinator:
     def __init__(self, world: World) -> None:
         self.world = world
         world.stop("coord")
-        self.mouth = Mouth(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
+        self.message_signer = MessageSigner(
+            world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4
+        )
 
     def tell(
         self,
@@ -49,10 +51,10 @@ class EvilCoordinator:
         wallet_id: bytes = NO_ID,
         request_id: bytes = NO_ID,
         session_id: bytes = NO_ID,
-    ) -> list[Letter]:
+    ) -> list[Message]:
         """Say one letter to one machine, at once; what that one answered (what it says unasked, left out)."""
         world = self.world
-        signed = self.mouth.say(
+        signed = self.message_signer.send(
             kind,
             world.seats[node].identity.public,
             body,
@@ -63,7 +65,7 @@ class EvilCoordinator:
         )
         return self.hand_over(node, signed)
 
-    def hand_over(self, node: str, signed: SignedLetter) -> list[Letter]:
+    def hand_over(self, node: str, signed: SignedMessage) -> list[Message]:
         """Hand these exact bytes to a machine."""
         world = self.world
         machine = world.seats[node].machine
@@ -71,24 +73,24 @@ class EvilCoordinator:
         sender = world.seats["coord"].identity.public
         step = machine.receive(sender, signed.letter, signed.signature, world.now, world.entropy())
         world.perform(node, step)
-        return [letter for letter in self.opened(node, step.say) if letter.header.kind not in UNASKED]
+        return [message for message in self.opened(node, step.send) if message.header.kind not in UNASKED]
 
-    def opened(self, node: str, said: tuple[Outgoing, ...] | list[Outgoing]) -> Iterator[Letter]:
+    def opened(self, node: str, said: tuple[Outgoing, ...] | list[Outgoing]) -> Iterator[Message]:
         """What a node said, opened."""
         public = self.world.seats[node].identity.public
         for outgoing in said:
-            yield open_letter(outgoing.letter, outgoing.signature, public)
+            yield open_message(outgoing.letter, outgoing.signature, public)
 
-    def propose(self, node: str, request: SignedLetter) -> list[Letter]:
+    def propose(self, node: str, request: SignedMessage) -> list[Message]:
         """Pass a client's request on."""
         return self.tell(node, Kind.PROPOSE, Propose(request))
 
-    def entry(self, node: str, request: SignedLetter) -> OrderEntry:
+    def entry(self, node: str, request: SignedMessage) -> OrderEntry:
         """Everything a node gives for a request it approves: verdict and nonces."""
         verdict, nonces = self.propose(node, request)
         return OrderEntry(verdict.signed, nonces.signed)
 
-    def consent(self, node: str, charter: Charter, request: SignedLetter) -> SignedLetter:
+    def consent(self, node: str, charter: Charter, request: SignedMessage) -> SignedMessage:
         """Propose a wallet to a node, whose owner says yes: its consent."""
         subject = digest(encode(charter))
         self.tell(
@@ -100,9 +102,9 @@ class EvilCoordinator:
         )
         self.world.answer(node, Answer(subject, True))
         said = self.opened(node, self.world.seats[node].said)
-        return next(letter.signed for letter in said if letter.header.kind is Kind.KEYGEN_CONSENT)
+        return next(message.signed for message in said if message.header.kind is Kind.KEYGEN_CONSENT)
 
-    def fresh(self, node: str, wallet_id: bytes, request_id: bytes) -> SignedLetter:
+    def fresh(self, node: str, wallet_id: bytes, request_id: bytes) -> SignedMessage:
         """New nonces of a node."""
         answers = self.tell(
             node, Kind.NONCE_REQUEST, NonceRequest(0), wallet_id=wallet_id, request_id=request_id
@@ -111,7 +113,7 @@ class EvilCoordinator:
 
     def order(
         self, node: str, entries: tuple[OrderEntry, ...], wallet_id: bytes, request_id: bytes
-    ) -> list[Letter]:
+    ) -> list[Message]:
         """Order a session."""
         return self.tell(node, Kind.ORDER, Order(entries), wallet_id=wallet_id, request_id=request_id)
 
@@ -119,15 +121,15 @@ class EvilCoordinator:
 def resigned(world: World, envelope: Envelope, **changes: object) -> Envelope:
     """The letter with other fields in its body, signed again by its own sender: what an evil node can do."""
     seat = world.seats[envelope.sender]
-    letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
-    signed = seal_letter(letter.header, msgspec.structs.replace(letter.body, **changes), seat.identity)
+    message = open_message(envelope.letter, envelope.signature, seat.identity.public)
+    signed = seal_message(message.header, msgspec.structs.replace(message.body, **changes), seat.identity)
     return replace(envelope, letter=signed.letter, signature=signed.signature)
 
 
-def signed_by(world: World, name: str) -> list[SignedKept]:
+def signed_by(world: World, name: str) -> list[SignedRecord]:
     """Every set of partial signatures on a machine's disk."""
     entries = (read(record) for record in world.seats[name].disk)
-    return [entry for entry in entries if isinstance(entry, SignedKept)]
+    return [entry for entry in entries if isinstance(entry, SignedRecord)]
 
 
 def later_ms(world: World) -> int:

@@ -101,16 +101,16 @@ class Storm(Chaos):
 
     def replay_one(self) -> None:
         """A letter as it was."""
-        self.hand(self.any_letter())
+        self.hand(self.any_message())
 
     def to_another(self) -> None:
         """A letter of whoever, to somebody else."""
-        envelope = self.any_letter()
+        envelope = self.any_message()
         self.hand(Envelope("coord", self.any_node(), envelope.letter, envelope.signature))
 
     def hold_back(self) -> None:
         """A letter is kept for later."""
-        self.late.append(self.any_letter())
+        self.late.append(self.any_message())
 
     def let_out(self) -> None:
         """Letters that were kept come all at once, the last first."""
@@ -119,25 +119,25 @@ class Storm(Chaos):
 
     def other_header(self) -> None:
         """A letter of the coordinator's with another kind, other ids, another time; truly signed."""
-        tree = self.tree_of(self.any_letter("coord"))
+        tree = self.tree_of(self.any_message("coord"))
         header = tree[0]
         for _ in range(self.random.randint(1, 2)):
             at = self.random.choice((1, *HEADER_IDS, *HEADER_IDS, 7, 8, 9, 10))
-            header[at] = self.tree_of(self.any_letter())[0][at]
-        self.say(tree)
+            header[at] = self.tree_of(self.any_message())[0][at]
+        self.send(tree)
 
     def other_parts(self) -> None:
         """A letter of the coordinator's with parts exchanged, dropped, doubled; truly signed."""
-        tree = self.tree_of(self.any_letter("coord"))
-        donor = self.tree_of(self.any_letter())
+        tree = self.tree_of(self.any_message("coord"))
+        donor = self.tree_of(self.any_message())
         body = list(tree[1:])
         for _ in range(self.random.randint(1, 3)):
             self.exchange(body, donor[1:])
-        self.say([tree[0], *body])
+        self.send([tree[0], *body])
 
     def equivocate(self) -> None:
         """Different orders, from any approvals and nonces, to different nodes."""
-        self.sent = [self.any_letter() for _ in range(150)]
+        self.sent = [self.any_message() for _ in range(150)]
         signers = tuple(sorted(self.random.sample(range(3), self.random.choice((2, 2, 3)))))
         for node in NODES:
             self.evil_order(node, signers, self.random.randrange(6), self.random.randrange(6))
@@ -145,26 +145,26 @@ class Storm(Chaos):
     def rubbish(self) -> None:
         """Bytes that are no letter, or one with a changed bit."""
         if self.random.random() < 0.2:
-            letter = self.random.choice(NASTY)[:100_000]
-            signature = self.identity.sign(SIGNATURE_DOMAIN + letter)
+            message = self.random.choice(NASTY)[:100_000]
+            signature = self.identity.sign(SIGNATURE_DOMAIN + message)
         else:
-            envelope = self.any_letter("coord")
+            envelope = self.any_message("coord")
             at = self.random.randrange(len(envelope.letter))
             changed = envelope.letter[at] ^ (1 << self.random.randrange(8))
-            letter = envelope.letter[:at] + bytes([changed]) + envelope.letter[at + 1 :]
+            message = envelope.letter[:at] + bytes([changed]) + envelope.letter[at + 1 :]
             signature = (
                 envelope.signature
                 if self.random.random() < 0.3
-                else self.identity.sign(SIGNATURE_DOMAIN + letter)
+                else self.identity.sign(SIGNATURE_DOMAIN + message)
             )
-        self.hand(Envelope("coord", self.any_node(), letter, signature))
+        self.hand(Envelope("coord", self.any_node(), message, signature))
 
     # How.
 
     def any_node(self) -> str:
         return self.random.choice(NODES)
 
-    def any_letter(self, sender: str = "") -> Envelope:
+    def any_message(self, sender: str = "") -> Envelope:
         """One that was sent, by whom it matters not, or by this one; rather a late than an early one."""
         while True:
             at = int(len(self.kept) * self.random.random() ** 0.5)
@@ -206,7 +206,7 @@ class Storm(Chaos):
             value = self.random.choice(value)
         return copy.deepcopy(value)
 
-    def say(self, tree: list[Any]) -> None:
+    def send(self, tree: list[Any]) -> None:
         """To the addressee in its header, or to another; truly signed by the coordinator."""
         node = self.any_node()
         tree[0][6] = self.identity.public
@@ -215,8 +215,8 @@ class Storm(Chaos):
             tree[0][8] = b"evil" * 4
             tree[0][9] = self.letters + 1
             tree[0][10] = self.world.now.wall_ms + 60_000
-        letter = msgspec.msgpack.encode(tree)
-        self.hand(Envelope("coord", node, letter, self.identity.sign(SIGNATURE_DOMAIN + letter)))
+        message = msgspec.msgpack.encode(tree)
+        self.hand(Envelope("coord", node, message, self.identity.sign(SIGNATURE_DOMAIN + message)))
 
     def hand(self, envelope: Envelope) -> None:
         """Straight to a node, whoever it was for."""

@@ -14,7 +14,7 @@ import zmq
 from worlds.policed import PolicedWorld
 
 from assent.cli.commands import run
-from cluster.admin.node_handler import NodeDesk
+from cluster.admin.node_handler import NodeHandler
 from cluster.admin.sessions import SESSION_ACTS, Sessions
 from cluster.keys.seed import Keys, Secrets
 from cluster.machine.step import Now
@@ -23,7 +23,7 @@ from cluster.node.vault import Vault
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
 from cluster.process.serving_node import _evidence_of_node
-from cluster.records.journal import RosterKept, WalletKept, note, read
+from cluster.records.journal import RosterRecord, WalletRecord, note, read
 from cluster.records.log import Record
 from cluster.roster.public_part import entry_of
 from cluster.roster.roster import ClientEntry, NodeEntry, Roster
@@ -71,7 +71,7 @@ class Home:
 
     world: Homely
     wallet: Wallet
-    place: DataDir
+    datadir: DataDir
 
     @classmethod
     def make(cls, root: Path, policy: str) -> Home:
@@ -93,20 +93,20 @@ class Home:
         exact, disk = encode(self.world.roster), self.world.seats["node0"].disk
         client = self.world.keys["client"]
         sessions = Sessions(self.world.node("node0").me, client.identity(), client.transport().secret)
-        desk = NodeDesk(self.world.node("node0"), exact, inner, lambda: disk, sessions)
+        handler = NodeHandler(self.world.node("node0"), exact, inner, lambda: disk, sessions)
 
         def handle(request: Mapping[str, object]) -> Mapping[str, object]:
             if request.get("do") == "evidence":  # from the database, as it was laid down
-                with opened(self.place, "node") as party:
+                with opened(self.datadir, "node") as party:
                     return _evidence_of_node(party, self.world.node("node0")).handle(request)
             if request.get("do") in SESSION_ACTS:
                 return sessions.handle(request, self.world.now, os.urandom(32))
-            facts, step = desk.handle(request, self.world.now, os.urandom(32))
+            facts, step = handler.handle(request, self.world.now, os.urandom(32))
             if step is not None:
                 self.world.perform("node0", step)
             return facts
 
-        server, done = ControlServer(self.place.control_socket, handle), threading.Event()
+        server, done = ControlServer(self.datadir.control_socket, handle), threading.Event()
 
         def loop() -> None:
             while not done.is_set():
@@ -127,8 +127,8 @@ class Home:
 
     def lay_down_client(self) -> None:
         """Write all that the client remembers into its data directory, for its commands."""
-        with opened(DataDir(self.place.root.parent / "client", "regtest"), "client") as party:
-            party.remember(RosterKept(self.world.now.wall_ms, encode(self.world.roster)))
+        with opened(DataDir(self.datadir.root.parent / "client", "regtest"), "client") as party:
+            party.append_records(RosterRecord(self.world.now.wall_ms, encode(self.world.roster)))
             party.store.append(self.world.seats["client"].disk)
 
     def lay_down(self) -> None:
@@ -138,11 +138,11 @@ class Home:
 
         def sealed(record: Record) -> Record:
             entry = read(record)
-            if not isinstance(entry, WalletKept):
+            if not isinstance(entry, WalletRecord):
                 return record
             kept = vault.seal(record.wallet_id, self.wallet.recovery_data, os.urandom(32))
-            return note(WalletKept(entry.at_ms, entry.charter, kept), record.wallet_id)
+            return note(WalletRecord(entry.at_ms, entry.charter, kept), record.wallet_id)
 
-        with opened(self.place) as party:
-            party.remember(RosterKept(self.world.now.wall_ms, encode(self.world.roster)))
+        with opened(self.datadir) as party:
+            party.append_records(RosterRecord(self.world.now.wall_ms, encode(self.world.roster)))
             party.store.append([sealed(record) for record in self.world.seats["node0"].disk])

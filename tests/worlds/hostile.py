@@ -59,18 +59,18 @@ def decodes(data: bytes) -> bool:
 
 
 @st.composite
-def mutated(draw: st.DrawFn, letter: bytes) -> bytes:
+def mutated(draw: st.DrawFn, message: bytes) -> bytes:
     """A real letter with a part of its tree exchanged, or bytes changed, cut, doubled or appended."""
     how = draw(st.sampled_from(["tree", "tree", "tree", "flip", "cut", "append", "insert"]))
     if how == "tree":
-        return msgspec.msgpack.encode(_exchange(draw, msgspec.msgpack.decode(letter), depth=0))
-    at = draw(st.integers(0, len(letter) - 1))
+        return msgspec.msgpack.encode(_exchange(draw, msgspec.msgpack.decode(message), depth=0))
+    at = draw(st.integers(0, len(message) - 1))
     if how == "flip":
-        return letter[:at] + bytes([letter[at] ^ draw(st.integers(1, 255))]) + letter[at + 1 :]
+        return message[:at] + bytes([message[at] ^ draw(st.integers(1, 255))]) + message[at + 1 :]
     if how == "cut":
-        return letter[:at]
+        return message[:at]
     extra = draw(st.binary(min_size=1, max_size=6))
-    return letter + extra if how == "append" else letter[:at] + extra + letter[at:]
+    return message + extra if how == "append" else message[:at] + extra + message[at:]
 
 
 def _exchange(draw: st.DrawFn, value: Any, depth: int) -> Any:

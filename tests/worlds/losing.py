@@ -8,7 +8,7 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.jobs import JobTrace
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.requests.subject import Signed
 
 
@@ -30,7 +30,7 @@ def asks(name: str) -> ScriptedJudge:
 
 def codes(world: World, name: str = "coord") -> set[str]:
     entries = (read(record) for record in world.seats[name].disk)
-    return {entry.code for entry in entries if isinstance(entry, ComplaintKept)}
+    return {entry.code for entry in entries if isinstance(entry, ComplaintRecord)}
 
 
 def ended(world: World, request_id: bytes, name: str = "coord") -> JobTrace | None:

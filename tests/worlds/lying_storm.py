@@ -24,7 +24,7 @@ from cluster.devices.client_views import SigningView
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Cosigned, Kind
 from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
-from cluster.records.journal import RequestKept, read
+from cluster.records.journal import RequestRecord, read
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import Subject, understand
 
@@ -78,15 +78,15 @@ class LyingStorm:
             world.outsiders = (self.core.entry(),)
         heard: list[Envelope] = []
 
-        def hear(envelope: Envelope) -> list[Envelope]:
+        def receive(envelope: Envelope) -> list[Envelope]:
             heard.append(envelope)
             return [envelope]
 
-        world.hook = hear
+        world.hook = receive
         self.wallet = world.make_wallet()
         self.liars = Liars(self.random, world=world, wallet=self.wallet, names=names)
         for envelope in heard:
-            self.liars.hear(envelope)
+            self.liars.receive(envelope)
         self._client("thief").book = world.client.book
         world.hook = self.on_the_way
         self.views: list[tuple[str, SigningView, Outsiderly]] = []
@@ -109,7 +109,7 @@ class LyingStorm:
         if self.blows % 5 == 0:
             self.world.run(ms=self.random.choice((1, 6, 40, 300, 3_000)))
         ways: tuple[Callable[[], None], ...] = (
-            self.alter, self.alter, self.alter, self.alter, self.alter_for_another, self.replay, self.say_again,
+            self.alter, self.alter, self.alter, self.alter, self.alter_for_another, self.replay, self.resend,
         )  # fmt: skip
         way = self.random.choice(ways)
         self.kinds[way.__name__] += 1
@@ -233,7 +233,7 @@ class LyingStorm:
 
     def on_the_way(self, envelope: Envelope) -> list[Envelope]:
         """A letter that a liar's machine says now is altered, or an altered one comes before it."""
-        self.liars.hear(envelope)
+        self.liars.receive(envelope)
         kind = envelope.kind
         quiet = self.lately[kind] or kind in OFTEN or self.biding
         if envelope.sender not in self.liars.names or quiet:
@@ -248,23 +248,23 @@ class LyingStorm:
 
     def alter(self) -> None:
         """A letter with something else in it, to whoever the first was for."""
-        self.hand(self.liars.anew(self.any_letter()))
+        self.hand(self.liars.anew(self.any_message()))
 
     def alter_for_another(self) -> None:
         """The same, to somebody else."""
-        envelope = self.any_letter()
+        envelope = self.any_message()
         others = [name for name in EVERYBODY if name != envelope.sender]
         self.hand(self.liars.anew(envelope, addressee=self.random.choice(others)))
 
     def replay(self) -> None:
         """A letter as it was, later."""
-        self.hand(self.any_letter())
+        self.hand(self.any_message())
 
-    def say_again(self) -> None:
+    def resend(self) -> None:
         """A letter as it was, said now."""
-        self.hand(self.liars.anew(self.any_letter(), changed=False))
+        self.hand(self.liars.anew(self.any_message(), changed=False))
 
-    def any_letter(self) -> Envelope:
+    def any_message(self) -> Envelope:
         return self.liars.any_of(self.liars.names)
 
     def hand(self, envelope: Envelope) -> None:
@@ -292,10 +292,10 @@ class LyingStorm:
         for record in self.world.seats[name].disk:
             if record.kind == "request":
                 kept = read(record)
-                assert isinstance(kept, RequestKept)
-                letter = open_inner(kept.request, Kind.REQUEST)
-                assert letter.header.sender in clients
-                subject = understand(self.wallet, letter)
+                assert isinstance(kept, RequestRecord)
+                message = open_inner(kept.request, Kind.REQUEST)
+                assert message.header.sender in clients
+                subject = understand(self.wallet, message)
                 subjects[subject.request_id] = subject
         return subjects
 

@@ -10,7 +10,7 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import NO_ID, Body, Gone, Kind, Nonces, PartialSignatures, Withdraw
 from curve import SecretScalar, tagged_hash
 
@@ -22,15 +22,15 @@ Misdeed = Callable[[World, Envelope, dict[str, bytes]], Iterable[Envelope]]
 def instead(world: World, envelope: Envelope, kind: Kind, body: Body, **header: object) -> Envelope:
     """Another letter in the place of this one, signed by the same node."""
     seat = world.seats[envelope.sender]
-    letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
-    changed = msgspec.structs.replace(letter.header, kind=kind, **header)
-    signed = seal_letter(changed, body, seat.identity)
+    message = open_message(envelope.letter, envelope.signature, seat.identity.public)
+    changed = msgspec.structs.replace(message.header, kind=kind, **header)
+    signed = seal_message(changed, body, seat.identity)
     return replace(envelope, letter=signed.letter, signature=signed.signature)
 
 
 def body_of(world: World, envelope: Envelope) -> Body:
     public = world.seats[envelope.sender].identity.public
-    return open_letter(envelope.letter, envelope.signature, public).body
+    return open_message(envelope.letter, envelope.signature, public).body
 
 
 def away(world: World, envelope: Envelope, seen: dict[str, bytes]) -> Iterable[Envelope]:
@@ -57,12 +57,12 @@ def held_back(world: World, envelope: Envelope, ms: int) -> Envelope:
     if envelope.kind is Kind.PARTIAL_SIGNATURES:
         envelope.delay_ms = ms
     seat = world.seats[envelope.sender]
-    letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
+    message = open_message(envelope.letter, envelope.signature, seat.identity.public)
     arrives_at = world.now.monotonic_ms + envelope.delay_ms
     header = msgspec.structs.replace(
-        letter.header, sequence=arrives_at * 10_000 + letter.header.sequence % 10_000
+        message.header, sequence=arrives_at * 10_000 + message.header.sequence % 10_000
     )
-    signed = seal_letter(header, letter.body, seat.identity)
+    signed = seal_message(header, message.body, seat.identity)
     return replace(envelope, letter=signed.letter, signature=signed.signature)
 
 

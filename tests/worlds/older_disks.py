@@ -9,10 +9,10 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import Mouth
-from cluster.messages.kinds import HeadAsk, HeadRelay, HeadSaid, Kind, SignedLetter
-from cluster.records.heads import QuarantineKept
-from cluster.records.journal import SignedKept, read
+from cluster.messages.codec import MessageSigner
+from cluster.messages.kinds import HeadAsk, HeadRelay, HeadSaid, Kind, SignedMessage
+from cluster.records.heads import QuarantineRecord
+from cluster.records.journal import SignedRecord, read
 from cluster.records.log import Anchored, Head, Record
 from cluster.wallets.wallet import Wallet
 
@@ -45,7 +45,7 @@ def put_back(world: World, name: str, disk: Sequence[Record], anchor: Anchored =
     world.restart(name)
 
 
-def quarantine(world: World, name: str = "node0") -> QuarantineKept | None:
+def quarantine(world: World, name: str = "node0") -> QuarantineRecord | None:
     return world.node(name).heads.quarantine
 
 
@@ -53,9 +53,9 @@ def head_of(disk: Sequence[Record]) -> Anchored:
     return Anchored(Head().after(disk), 0, "")
 
 
-def signed_of(world: World, name: str) -> list[SignedKept]:
+def signed_of(world: World, name: str) -> list[SignedRecord]:
     entries = (read(record) for record in world.seats[name].disk)
-    return [entry for entry in entries if isinstance(entry, SignedKept)]
+    return [entry for entry in entries if isinstance(entry, SignedRecord)]
 
 
 def lived(requests: int = 12) -> tuple[Unvouched, Wallet, list[Record]]:
@@ -76,18 +76,22 @@ class Answers:
         self.own = self.newest()
         put_back(self.world, "node0", self.disk)
         said = self.evil.opened("node0", self.world.seats["node0"].said)
-        self.boot_id = [letter.header.boot_id for letter in said if isinstance(letter.body, HeadAsk)][-1]
+        self.boot_id = [message.header.boot_id for message in said if isinstance(message.body, HeadAsk)][-1]
 
-    def newest(self) -> SignedLetter:
+    def newest(self) -> SignedMessage:
         said = self.evil.opened("node0", self.world.seats["node0"].said)
-        return [letter.signed for letter in said if letter.header.kind is Kind.HEARTBEAT][-1]
+        return [message.signed for message in said if message.header.kind is Kind.HEARTBEAT][-1]
 
-    def say(self, signer: str, *statements: SignedLetter, boot_id: bytes = b"") -> None:
+    def send(self, signer: str, *statements: SignedMessage, boot_id: bytes = b"") -> None:
         me = self.world.seats["node0"].identity.public
         body = HeadSaid(me, boot_id or self.boot_id, statements)
-        mouth = Mouth(self.world.seats[signer].identity, self.world.roster.cluster_id, b"life" * 4)
+        message_signer = MessageSigner(
+            self.world.seats[signer].identity, self.world.roster.cluster_id, b"life" * 4
+        )
         coord = self.world.seats["coord"].identity.public
-        inner = mouth.say(Kind.HEAD_SAID, coord, body, expires_at_ms=self.world.now.wall_ms + 60_000)
+        inner = message_signer.send(
+            Kind.HEAD_SAID, coord, body, expires_at_ms=self.world.now.wall_ms + 60_000
+        )
         self.evil.tell("node0", Kind.HEAD_RELAY, HeadRelay(int(Kind.HEAD_SAID), inner))
 
     @property

@@ -17,8 +17,8 @@ from curve import bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
 
-MOST_LETTERS = 20_000
-MOST_LETTER_BYTES = 8_192
+MOST_MESSAGES = 20_000
+MOST_MESSAGE_BYTES = 8_192
 
 
 def addresses(patch: pytest.MonkeyPatch) -> None:
@@ -46,9 +46,9 @@ def signatures(patch: pytest.MonkeyPatch) -> None:
     sign, verify = TestIdentity.sign, codec.crypto_sign_open
 
     def signing(identity: TestIdentity, message: bytes) -> bytes:
-        if len(message) > MOST_LETTER_BYTES:
+        if len(message) > MOST_MESSAGE_BYTES:
             return sign(identity, message)
-        if len(made) > MOST_LETTERS:
+        if len(made) > MOST_MESSAGES:
             made.clear()
         key = (bytes(identity._key.verify_key), message)
         signature = made[key] = made.get(key) or sign(identity, message)

@@ -12,7 +12,7 @@ from worlds.world import World
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
-from cluster.coordinator.plans import Making
+from cluster.coordinator.plans import Keygen
 from cluster.machine.step import Step
 from cluster.requests.request_store import FAILED_WINDOW_MS
 
@@ -36,7 +36,7 @@ def _request(item: Job | JobTrace) -> tuple[Any, ...]:
     )
 
 
-def _making(making: Making) -> tuple[Any, ...]:
+def _making(making: Keygen) -> tuple[Any, ...]:
     stage = "proposed" if making.stage == "running" else making.stage
     known: tuple[Any, ...] = (making.exact, making.request, making.client, making.expires_at_ms, stage)
     if stage in _BOUND:
@@ -81,7 +81,7 @@ def compared() -> Iterator[None]:
     def performed(world: World, name: str, step: Step) -> None:
         perform(world, name, step)
         machine = world.seats[name].machine
-        if isinstance(machine, Coordinator) and step.remember:
+        if isinstance(machine, Coordinator) and step.store:
             again = Coordinator(
                 roster=world.roster,
                 roster_digest=world.roster_digest,

@@ -8,8 +8,8 @@ from profiles.shipped import texts
 
 from assent.cli.setup import make_part
 from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import Table, Wanted
-from cluster.joining.participant import Me, Seat
+from cluster.joining.pairing_server import PairingServer, Wanted
+from cluster.joining.participant import Me, Participant
 from cluster.joining.planning import SET_UPS, Wish, make_plan
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
@@ -31,22 +31,22 @@ def party(role: str, name: str, listen: str = "", roles: tuple[str, ...] = (), n
     return Me(part, write_public_part(part, identity), identity)
 
 
-def seat(invitation: Invitation, name: str, me: Me | None = None) -> Seat:
-    return Seat(invitation.meeting, me or party("node", name), profile_of_text, os.urandom(32))
+def seat(invitation: Invitation, name: str, me: Me | None = None) -> Participant:
+    return Participant(invitation.meeting, me or party("node", name), profile_of_text, os.urandom(32))
 
 
-def treasurer(invitation: Invitation, name: str) -> Seat:
+def treasurer(invitation: Invitation, name: str) -> Participant:
     return seat(invitation, name, party("person", name, roles=("treasurer",)))
 
 
 def table(
     invitation: Invitation,
-    host: Seat,
+    host: Participant,
     nodes: int = 3,
     people: int = 0,
     set_up: str = "solo",
     threshold: int = 2,
-) -> Table:
+) -> PairingServer:
     beside = (
         party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711").part,
         party("client", "home-client").part,
@@ -56,16 +56,16 @@ def table(
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
         return make_plan(Wish(set_up, "savings", threshold), parts, beside, commitments, READY, **ids)
 
-    return Table(invitation.meeting, Wanted(host.me.part.identity, beside, nodes, people, DAY), make)
+    return PairingServer(invitation.meeting, Wanted(host.me.part.identity, beside, nodes, people, DAY), make)
 
 
-def meet(at: Table, *seats: Seat, rounds: int = 4, now_ms: int = 0) -> None:
+def meet(at: PairingServer, *seats: Participant, rounds: int = 4, now_ms: int = 0) -> None:
     """Each says what it has to say and hears the answer, in turns."""
     for _ in range(rounds):
         for one in seats:
-            one.hear(at.hear(one.say(), now_ms))
+            one.receive(at.receive(one.send(), now_ms))
 
 
-def three(invitation: Invitation) -> tuple[Seat, Seat, Seat]:
+def three(invitation: Invitation) -> tuple[Participant, Participant, Participant]:
     home, offline, phone = (seat(invitation, name) for name in ("home", "offline", "phone"))
     return home, offline, phone

@@ -11,7 +11,7 @@ from worlds.homely import PASS, Home
 from worlds.paper_chain import PaperChain
 from worlds.world import World
 
-from assent._client.session import ClientCall
+from assent._client.session import ClientSession
 from assent._client.verdicts import Verdicts
 from assent.cli.commands import run
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
@@ -107,7 +107,7 @@ class Pocket:
 
     def __init__(self, home: Home, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         """On a chain of its own; the home may have served others."""
-        patch.chdir(home.place.root.parent)
+        patch.chdir(home.datadir.root.parent)
         for known in Path("client/regtest").glob("coins-*"):
             known.unlink()
         self._laid_down = len(home.world.seats["client"].disk)
@@ -122,7 +122,7 @@ class Pocket:
 
     def _ask(
         self,
-        client: ClientCall,
+        client: ClientSession,
         subject: Subject,
         earlier: Asked | None,
         timeout_s: int,

@@ -60,12 +60,12 @@ class SocketWorld:
         except (OSError, WebSocketException, TimeoutError):
             raise PeerError("nobody answers") from None
 
-    def dial(self, where) -> None:
+    def connect(self, where) -> None:
         self.where = where
         if not self.tasks:
             self.tasks = [asyncio.create_task(self._run()), asyncio.create_task(self._tick())]
 
-    def say(self, message) -> None:
+    def send(self, message) -> None:
         self.said.append(message)
 
     def tell(self, event, facts) -> None:

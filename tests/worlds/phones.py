@@ -28,7 +28,7 @@ class Key:
 HOME, PHONE, STRANGER = Key(b"h"), Key(b"p"), Key(b"x")
 
 
-def dial(port: int, path: str = "/letters", **options: object) -> ClientConnection:
+def open_gateway(port: int, path: str = "/letters", **options: object) -> ClientConnection:
     return connect(
         f"ws://127.0.0.1:{port}{path}",
         compression=None,
@@ -41,7 +41,7 @@ def dial(port: int, path: str = "/letters", **options: object) -> ClientConnecti
 
 def enter(port: int, key: Key = PHONE, path: str = "/letters") -> ClientConnection:
     """Dial, and show who this is."""
-    line = dial(port, path)
+    line = open_gateway(port, path)
     line.send(answer_to(line.recv(), COORDINATOR, key))
     return line
 

@@ -12,7 +12,7 @@ from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.machine.step import Step
 from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import PolicyKept, note
+from cluster.records.journal import PolicyRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_texts
 
@@ -34,9 +34,9 @@ tiers:
 """The policy of most stories: what pays friends is approved, and nothing but a fee's limit stands in its way."""
 
 
-def kept_policy(text: str, at_ms: int = 0, *, version: int = 1, digest: bytes = bytes(32)) -> PolicyKept:
+def kept_policy(text: str, at_ms: int = 0, *, version: int = 1, digest: bytes = bytes(32)) -> PolicyRecord:
     """The record of a profile in force, whether its text loads or not; only the text says what it means."""
-    return PolicyKept(at_ms, version, text, "", digest, bytes(32), at_ms, ())
+    return PolicyRecord(at_ms, version, text, "", digest, bytes(32), at_ms, ())
 
 
 class PolicedWorld(World):

@@ -7,7 +7,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from cluster.judge.grants import GrantBody, sign_grant
-from cluster.messages.codec import Letter, Mouth
+from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import (
     Decision,
     Kind,
@@ -16,7 +16,7 @@ from cluster.messages.kinds import (
     PartialSignatures,
     Propose,
     Request,
-    SignedLetter,
+    SignedMessage,
     Verdict,
 )
 from cluster.node.owner_commands import GrantEnded, GrantGiven
@@ -43,7 +43,7 @@ class Quorums:
         self.wallet: Wallet = self.world.make_wallet()
         self.evil = EvilCoordinator(self.world)
         self.client = self.world.seats["client"].identity
-        self.mouth = Mouth(self.client, self.world.roster.cluster_id, b"mean" * 4)
+        self.message_signer = MessageSigner(self.client, self.world.roster.cluster_id, b"mean" * 4)
         self.count = 0
 
     def psbt(
@@ -63,16 +63,16 @@ class Quorums:
             change=WalletPath(1, 0),
         )
 
-    def request(self, psbt: bytes, intent: SignedLetter | None = None) -> tuple[Subject, SignedLetter]:
+    def request(self, psbt: bytes, intent: SignedMessage | None = None) -> tuple[Subject, SignedMessage]:
         """A new request, signed by the client."""
         self.count += 1
         body = Request(psbt, "", self.count.to_bytes(32, "big"), intent)
         subject = describe(self.wallet, body, self.client.public)
         return subject, self.said(body, subject.request_id)
 
-    def said(self, body: Request, request_id: bytes) -> SignedLetter:
+    def said(self, body: Request, request_id: bytes) -> SignedMessage:
         """Any body of a request under any id, signed by the client."""
-        return self.mouth.say(
+        return self.message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
             body,
@@ -81,23 +81,23 @@ class Quorums:
             expires_at_ms=self.world.now.wall_ms + DAY_MS,
         )
 
-    def propose(self, node: str, request: SignedLetter) -> list[Letter]:
+    def propose(self, node: str, request: SignedMessage) -> list[Message]:
         """Put a request before one node; what it answered."""
         return self.evil.tell(node, Kind.PROPOSE, Propose(request))
 
-    def judged(self, node: str, psbt: bytes, intent: SignedLetter | None = None) -> Verdict:
+    def judged(self, node: str, psbt: bytes, intent: SignedMessage | None = None) -> Verdict:
         """What a node says of a new request."""
         verdict = self.propose(node, self.request(psbt, intent)[1])[0].body
         assert isinstance(verdict, Verdict)
         return verdict
 
-    def codes(self, node: str, psbt: bytes, intent: SignedLetter | None = None) -> tuple[str, ...]:
+    def codes(self, node: str, psbt: bytes, intent: SignedMessage | None = None) -> tuple[str, ...]:
         """Why a node refuses a new request; ("ask",) where it asks, and none where it approves."""
         verdict = self.judged(node, psbt, intent)
         return () if verdict.decision is Decision.APPROVE else verdict.codes
 
     def order(
-        self, nodes: tuple[str, ...], subject: Subject, request: SignedLetter
+        self, nodes: tuple[str, ...], subject: Subject, request: SignedMessage
     ) -> dict[str, PartialSignatures]:
         """Ask these nodes for one request, and order them to sign together; who gave partial signatures."""
         entries = []
@@ -126,7 +126,7 @@ class Quorums:
                     given[node] = answer.body
         return given
 
-    def pays(self, nodes: tuple[str, ...], psbt: bytes, intent: SignedLetter | None = None) -> bool:
+    def pays(self, nodes: tuple[str, ...], psbt: bytes, intent: SignedMessage | None = None) -> bool:
         """Whether these nodes together sign a new request."""
         subject, request = self.request(psbt, intent)
         return len(self.order(nodes, subject, request)) == len(nodes)
@@ -172,13 +172,13 @@ class Quorums:
         script: bytes = STRANGER,
         max_fee_sats: int = 500,
         life_ms: int = 2 * HOUR_MS,
-        by: Mouth | None = None,
+        by: MessageSigner | None = None,
         wallet_id: bytes = b"",
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """What a device signs that it is about to ask: one payment, with one coin."""
         now_ms = self.world.now.wall_ms
         return sign_intent(
-            by or self.mouth,
+            by or self.message_signer,
             wallet_id or self.wallet.wallet_id,
             coin(number),
             ((script, amount_sats),),

@@ -12,7 +12,7 @@ from worlds.spends import RESCUE, STRANGER, sweep
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.person import Person
 from cluster.machine.step import Outgoing, Step
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import (
     Kind,
 )
@@ -84,8 +84,8 @@ class Rescue:
 
     def carry(self, step: Step) -> None:
         """Hand each letter to its node, and each answer back, until nobody says anything more."""
-        self.said += step.say
-        self._wire += [(None, out) for out in step.say]
+        self.said += step.send
+        self._wire += [(None, out) for out in step.send]
         self._deliver()
 
     def _deliver(self) -> None:
@@ -94,18 +94,18 @@ class Rescue:
         names = {seat.identity.public: name for name, seat in world.seats.items()}
         while self._wire:
             sender, out = self._wire.popleft()
-            letter = (out.letter, out.signature, world.now, world.entropy())
+            message = (out.letter, out.signature, world.now, world.entropy())
             name = names[out.addressee]
             if sender is not None:
-                self.carry(self.machine.receive(world.seats[sender].identity.public, *letter))
+                self.carry(self.machine.receive(world.seats[sender].identity.public, *message))
             elif isinstance(node := world.seats[name].machine, Node | Person):
-                said = node.receive(self.public, *letter)
+                said = node.receive(self.public, *message)
                 world.perform(name, said)
-                self.hear(name, said)
+                self.receive(name, said)
 
-    def hear(self, name: str, step: Step) -> None:
+    def receive(self, name: str, step: Step) -> None:
         """What a node said, as far as it is for whoever gathers."""
-        self._wire += [(name, out) for out in step.say if out.addressee == self.public]
+        self._wire += [(name, out) for out in step.send if out.addressee == self.public]
         self._deliver()
 
     def answer(self, name: str, *, yes: bool = True) -> None:
@@ -113,7 +113,7 @@ class Rescue:
         world = self.world
         step = world.node(name).answer(Answer(self.subject.request_id, yes), world.now, world.entropy())
         world.perform(name, step)
-        self.hear(name, step)
+        self.receive(name, step)
 
     def greet(self, *names: str) -> None:
         """These nodes dial in, and a little later nobody has objected to what their anchors vouch for."""
@@ -121,7 +121,7 @@ class Rescue:
             for name in names:
                 step = self.world.node(name).tick(self.world.now, self.world.entropy())
                 self.world.perform(name, step)
-                self.hear(name, step)
+                self.receive(name, step)
             self.tick()
 
     def tick(self) -> None:
@@ -163,16 +163,20 @@ def gathered(world: RescueWorld, wallet: Wallet, names: Sequence[str] = ("node0"
 
 def said_by(world: RescueWorld, gatherer: str, node: str, kind: Kind, body: object, **more: bytes) -> Step:
     """What a node answers to a letter of whoever gathers."""
-    mouth = Mouth(world.seats[gatherer].identity, world.roster.cluster_id, world.entropy()[:16])
+    message_signer = MessageSigner(
+        world.seats[gatherer].identity, world.roster.cluster_id, world.entropy()[:16]
+    )
     public = world.seats[node].identity.public
-    signed = mouth.say(kind, public, body, expires_at_ms=world.now.wall_ms + 60_000, **more)  # type: ignore[arg-type]
-    step = world.node(node).receive(mouth.public, signed.letter, signed.signature, world.now, world.entropy())
+    signed = message_signer.send(kind, public, body, expires_at_ms=world.now.wall_ms + 60_000, **more)  # type: ignore[arg-type]
+    step = world.node(node).receive(
+        message_signer.public, signed.letter, signed.signature, world.now, world.entropy()
+    )
     world.perform(node, step)
     return step
 
 
 def kinds(step: Step) -> set[Kind]:
-    return {Kind(msgpack.decode(out.letter)[0][1]) for out in step.say} - {
+    return {Kind(msgpack.decode(out.letter)[0][1]) for out in step.send} - {
         Kind.HELLO,
         Kind.CLOCK_ASK,
         Kind.HELD_LIST,

@@ -20,7 +20,7 @@ from worlds.watch import Watch
 from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
-from cluster.messages.codec import Letter, Mouth
+from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import (
     NO_ID,
     Decision,
@@ -31,11 +31,11 @@ from cluster.messages.kinds import (
     PersonRelay,
     PersonSays,
     Request,
-    SignedLetter,
+    SignedMessage,
     Verdict,
 )
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.records.log import NO_WALLET
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import sign_intent
@@ -81,8 +81,8 @@ class _Policed(PolicedWorld):
         tablet = ClientEntry(
             "tablet", TestIdentity("tablet").public, tagged_hash("test/transport", b"tablet")
         )
-        desk = msgspec.structs.replace(client, name="desk", person="ann")
-        return msgspec.structs.replace(roster, nodes=nodes, clients=(desk, tablet))
+        handler = msgspec.structs.replace(client, name="desk", person="ann")
+        return msgspec.structs.replace(roster, nodes=nodes, clients=(handler, tablet))
 
 
 class Siege:
@@ -109,9 +109,9 @@ class Siege:
     def fresh(self, *, young: bool = False) -> None:
         """As it was before the attacks; `young`: as it was just after the profiles came into force."""
         now, heights = self._born if young else self._grown
-        self.mouths: dict[str, Mouth] = {}
+        self.message_signers: dict[str, MessageSigner] = {}
         self.count = self.told = 0
-        self.last: SignedLetter | None = None
+        self.last: SignedMessage | None = None
         self.world.now, self.world.watch = now, Watch()
         for name, height in heights.items():
             self.world.seats[name].disk[height:] = []
@@ -156,14 +156,14 @@ class Siege:
             tx_version=tx_version,
         )
 
-    def mouth(self, who: str) -> Mouth:
+    def message_signer(self, who: str) -> MessageSigner:
         """Whoever signs a letter: `desk`, `tablet`, a person, a node by its role, or a stranger."""
-        if who not in self.mouths:
+        if who not in self.message_signers:
             seats, name = self.world.seats, self.names.get(who, "client" if who == "desk" else who)
             identity = seats[name].identity if name in seats else TestIdentity(name)
             boot = tagged_hash("siege/boot", who.encode(), self.world.random.randbytes(8))[:16]
-            self.mouths[who] = Mouth(identity, self.world.roster.cluster_id, boot)
-        return self.mouths[who]
+            self.message_signers[who] = MessageSigner(identity, self.world.roster.cluster_id, boot)
+        return self.message_signers[who]
 
     def public(self, who: str) -> bytes:
         """The identity key of a client, a person, a node by its role, or a stranger."""
@@ -179,13 +179,13 @@ class Siege:
         fee: int = 0,
         life_ms: int = 2 * DAY_MS,
         coin: int = 0,
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """An intent for what this PSBT does; `less` of each payment, so much less `fee`, about another `coin`."""
         spend = describe(self.wallet, Request(psbt, "", bytes(32)), self.public("desk")).spend
         others = [(output.script_pubkey, output.amount_sats - less) for output in spend.outputs_to_others]
         outpoint = spend.inputs[0].outpoint if not coin else OutPoint(bytes([coin]) * 32, 0)
         return sign_intent(
-            self.mouth(by),
+            self.message_signer(by),
             self.wallet.wallet_id,
             outpoint,
             tuple(others),
@@ -198,10 +198,10 @@ class Siege:
     def request(
         self,
         psbt: bytes,
-        intent: SignedLetter | str | None = EXACT,
+        intent: SignedMessage | str | None = EXACT,
         by: str = "desk",
         life_ms: int = 2 * DAY_MS,
-    ) -> tuple[Subject | None, SignedLetter]:
+    ) -> tuple[Subject | None, SignedMessage]:
         """A new request, signed by a client; without a subject where nobody can read the PSBT."""
         self.count += 1
         body = Request(psbt, "", self.count.to_bytes(32, "big"))
@@ -214,7 +214,7 @@ class Siege:
             subject = describe(self.wallet, body, self.public(by))
         except BadRequest:
             pass
-        signed = self.mouth(by).say(
+        signed = self.message_signer(by).send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
             body,
@@ -224,27 +224,27 @@ class Siege:
         )
         return subject, signed
 
-    def propose(self, role: str, request: SignedLetter) -> list[Letter]:
+    def propose(self, role: str, request: SignedMessage) -> list[Message]:
         """Put a request before one node."""
         return self.evil.propose(self.names[role], request)
 
-    def _heard(self, role: str, tell: Callable[[str, T], list[Letter]], what: T) -> str:
+    def _heard(self, role: str, tell: Callable[[str, T], list[Message]], what: T) -> str:
         """What a node answers; or, where it says nothing, what it complains of."""
         disk = self.world.seats[self.names[role]].disk
         height = len(disk)
         answers = tell(role, what)
         if answers:
             return self._word(answers)
-        complaints = [entry.code for entry in map(read, disk[height:]) if isinstance(entry, ComplaintKept)]
+        complaints = [entry.code for entry in map(read, disk[height:]) if isinstance(entry, ComplaintRecord)]
         return " ".join(("complains:", *complaints))
 
-    def said(self, request: SignedLetter) -> str:
+    def said(self, request: SignedMessage) -> str:
         """What each node says of it: `yes`, or the outcome and its tags; once where all say the same."""
         self.last = request
         words = [self._heard(role, self.propose, request) for role in self.roles]
         return words[0] if len(set(words)) == 1 else " | ".join(words)
 
-    def _word(self, answers: list[Letter]) -> str:
+    def _word(self, answers: list[Message]) -> str:
         verdict = answers[0].body
         match verdict:
             case PartialSignatures():
@@ -257,7 +257,7 @@ class Siege:
         codes = "+".join(code.removeprefix("policy-") for code in verdict.codes)
         return codes if verdict.decision is Decision.REFUSE else f"{verdict.decision.name.lower()}:{codes}"
 
-    def asks(self, psbt: bytes, intent: SignedLetter | str | None = EXACT, by: str = "desk") -> str:
+    def asks(self, psbt: bytes, intent: SignedMessage | str | None = EXACT, by: str = "desk") -> str:
         """What each node says of a new request."""
         return self.said(self.request(psbt, intent, by)[1])
 
@@ -271,10 +271,10 @@ class Siege:
         answer = Answer(subject.request_id, yes, given) if given else Answer(subject.request_id, yes)
         self.world.perform(name, node.answer(answer, self.world.now, self.world.entropy()))
 
-    def person(self, who: str, subject: Subject, *, yes: bool = True) -> SignedLetter:
+    def person(self, who: str, subject: Subject, *, yes: bool = True) -> SignedMessage:
         """What a person signs about a request."""
         now_ms = self.world.now.wall_ms
-        return self.mouth(who).say(
+        return self.message_signer(who).send(
             Kind.PERSON_SAYS,
             self.world.seats["coord"].identity.public,
             PersonSays(subject.spend_id, yes, now_ms),
@@ -283,7 +283,7 @@ class Siege:
             expires_at_ms=now_ms + 2 * DAY_MS,
         )
 
-    def relay(self, word: SignedLetter, subject: Subject) -> None:
+    def relay(self, word: SignedMessage, subject: Subject) -> None:
         """Carry a person's word to every node, as one about this request."""
         for name in self.names.values():
             self.evil.tell(
@@ -301,7 +301,7 @@ class Siege:
 
     # Ordering.
 
-    def order(self, roles: tuple[str, ...], subject: Subject, request: SignedLetter) -> str:
+    def order(self, roles: tuple[str, ...], subject: Subject, request: SignedMessage) -> str:
         """Order these nodes to sign together; what each answers: `signed`, or why not."""
         entries: list[OrderEntry] = []
         for role in sorted(roles, key=self.roles.index):
@@ -315,7 +315,7 @@ class Siege:
         """Order a session of these entries; what each of the nodes answers."""
         self.last = None
 
-        def order(role: str, entries: tuple[OrderEntry, ...]) -> list[Letter]:
+        def order(role: str, entries: tuple[OrderEntry, ...]) -> list[Message]:
             return self.evil.order(self.names[role], entries, self.wallet.wallet_id, request_id)
 
         words = [self._heard(role, order, entries) for role in roles]
@@ -333,12 +333,12 @@ class Siege:
         for size in range(self.world.t, len(willing) + 1):
             for roles in combinations(willing, size):
                 request_id = willing[roles[0]][0].header.request_id
-                entries = tuple(OrderEntry(*(letter.signed for letter in willing[role])) for role in roles)
+                entries = tuple(OrderEntry(*(message.signed for message in willing[role])) for role in roles)
                 answers.append(self.ordered(roles, request_id, entries))
         return answers
 
     def signs(
-        self, roles: tuple[str, ...], psbt: bytes, *owners: str, intent: SignedLetter | str | None = EXACT
+        self, roles: tuple[str, ...], psbt: bytes, *owners: str, intent: SignedMessage | str | None = EXACT
     ) -> bool:
         """Whether these nodes sign a new request, once these of their owners said yes."""
         subject, request = self.request(psbt, intent)
@@ -353,9 +353,9 @@ class Siege:
         """How many sets of partial signatures there are, on disk and said; those meant to be are `told`."""
         names = self.names.values()
         said = sum(
-            letter.header.kind is Kind.PARTIAL_SIGNATURES
+            message.header.kind is Kind.PARTIAL_SIGNATURES
             for name in names
-            for letter in self.evil.opened(name, self.world.seats[name].said)
+            for message in self.evil.opened(name, self.world.seats[name].said)
         )
         return said + sum(len(signed_by(self.world, name)) for name in names)
 

@@ -15,7 +15,7 @@ from worlds.vss_double import vss_double
 
 from cluster.state_store import DirectoryStore, StateStore
 from cluster.state_store.config import address_of
-from cluster.state_store.http_connection import HttpLine
+from cluster.state_store.http_connection import HttpConnection
 from cluster.state_store.vss import VssStore, signature_login
 from curve import SecretScalar
 
@@ -27,7 +27,7 @@ NOW_S = 1_800_000_000
 def vss_client(
     url: str, store_id: str = "store", timeout_s: float = 5.0, ca_file: Path | None = None
 ) -> VssStore:
-    line = HttpLine(address_of(url), timeout_s=timeout_s, ca_file=ca_file)
+    line = HttpConnection(address_of(url), timeout_s=timeout_s, ca_file=ca_file)
     return VssStore(line, store_id, signature_login(SECRET, lambda: NOW_S))
 
 
@@ -40,7 +40,7 @@ def made_store(kind: str, folder: Path) -> Iterator[StateStore]:
         return
     real = os.environ.get("ASSENT_VSS")
     if real:
-        line = HttpLine(address_of(real), timeout_s=10)
+        line = HttpConnection(address_of(real), timeout_s=10)
         store = VssStore(line, f"test-{time.time_ns()}", signature_login(SECRET, lambda: int(time.time())))
         yield store
         store.close()

@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from worlds.audits import Edit
 
 from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.drills import DrillSigned
 from cluster.records.journal import (
-    ClosedKept,
-    FinalKept,
-    JudgedKept,
-    PolicyKept,
-    RequestKept,
-    SignedKept,
+    ClosedRecord,
+    FinalRecord,
+    JudgedRecord,
+    PolicyRecord,
+    RequestRecord,
+    SignedRecord,
     note,
     read,
 )
@@ -41,50 +41,54 @@ def without(kind: type[Body], *, only: int = 0) -> Edit:
 
 
 def no_trace_of_the_first_final(records: list[Record]) -> list[Record]:
-    first = next(b for b in map(read, records) if isinstance(b, FinalKept))
+    first = next(b for b in map(read, records) if isinstance(b, FinalRecord))
     return [r for r in records if getattr(read(r), "request_id", _of(r)) != first.request_id]
 
 
 def _of(record: Record) -> bytes:
     body = read(record)
-    return open_inner(body.request, Kind.REQUEST).header.request_id if isinstance(body, RequestKept) else b""
+    return (
+        open_inner(body.request, Kind.REQUEST).header.request_id if isinstance(body, RequestRecord) else b""
+    )
 
 
 def same_nonces_twice(records: list[Record]) -> list[Record]:
-    signed = [i for i, record in enumerate(records) if isinstance(read(record), SignedKept)]
+    signed = [i for i, record in enumerate(records) if isinstance(read(record), SignedRecord)]
     first, second = read(records[signed[0]]), read(records[signed[1]])
-    assert isinstance(first, SignedKept) and isinstance(second, SignedKept)
+    assert isinstance(first, SignedRecord) and isinstance(second, SignedRecord)
     records[signed[1]] = note(replace(second, pubnonces=first.pubnonces), records[signed[1]].wallet_id)
     return records
 
 
 def no_approval_of_the_first_signed(records: list[Record]) -> list[Record]:
-    first = next(b for b in map(read, records) if isinstance(b, SignedKept))
+    first = next(b for b in map(read, records) if isinstance(b, SignedRecord))
     return [
-        r for r in records if not (isinstance(b := read(r), JudgedKept) and b.request_id == first.request_id)
+        r
+        for r in records
+        if not (isinstance(b := read(r), JudgedRecord) and b.request_id == first.request_id)
     ]
 
 
 def forged_request(body: Body) -> Body:
-    assert isinstance(body, RequestKept)
-    letter = body.request.letter
-    at = len(letter) // 2
-    forged = letter[:at] + bytes([letter[at] ^ 1]) + letter[at + 1 :]
-    return replace(body, request=SignedLetter(forged, body.request.signature))
+    assert isinstance(body, RequestRecord)
+    message = body.request.letter
+    at = len(message) // 2
+    forged = message[:at] + bytes([message[at] ^ 1]) + message[at + 1 :]
+    return replace(body, request=SignedMessage(forged, body.request.signature))
 
 
-def no_letter(body: Body) -> Body:
-    assert isinstance(body, RequestKept)
-    return replace(body, request=SignedLetter(b"?", body.request.signature))
+def no_message(body: Body) -> Body:
+    assert isinstance(body, RequestRecord)
+    return replace(body, request=SignedMessage(b"?", body.request.signature))
 
 
 def forged_transaction(body: Body) -> Body:
-    assert isinstance(body, FinalKept)
+    assert isinstance(body, FinalRecord)
     return replace(body, signatures=tuple((bytes(64),) for _ in body.signatures))
 
 
 def loosened(body: Body) -> Body:
-    assert isinstance(body, PolicyKept)
+    assert isinstance(body, PolicyRecord)
     text = body.text.replace("sum: 0.02btc", "sum: 2btc").replace("sum: 400_000sat", "sum: 9_000_000sat")
     text = text.replace("sum: 300_000sat", "sum: 9_000_000sat").replace("sum: 250_000sat", "sum: 9btc")
     assert text != body.text
@@ -93,13 +97,13 @@ def loosened(body: Body) -> Body:
 
 TAMPERED: dict[str, tuple[str, str, Edit]] = {
     "a coordinator without a request that it acknowledged": ("N1", "coord", no_trace_of_the_first_final),
-    "a coordinator without the end of a request": ("N1", "coord", without(FinalKept)),
-    "a coordinator that never closed a request": ("N1", "coord", without(ClosedKept)),
-    "a node without a record of signing": ("N2", "node0", without(SignedKept, only=2)),
+    "a coordinator without the end of a request": ("N1", "coord", without(FinalRecord)),
+    "a coordinator that never closed a request": ("N1", "coord", without(ClosedRecord)),
+    "a node without a record of signing": ("N2", "node0", without(SignedRecord, only=2)),
     "a node with other partial signatures": (
         "N2",
         "node0",
-        changed(SignedKept, lambda b: replace(b, psigs=(bytes(32),))),
+        changed(SignedRecord, lambda b: replace(b, psigs=(bytes(32),))),
     ),
     "a node without its part in a drill": ("N2", "node0", without(DrillSigned)),
     "a node with another nonce in a drill": (
@@ -111,28 +115,28 @@ TAMPERED: dict[str, tuple[str, str, Edit]] = {
     "a node with other nonces than it used": (
         "N3",
         "node0",
-        changed(SignedKept, lambda b: replace(b, pubnonces=(bytes([2]) * 66,))),
+        changed(SignedRecord, lambda b: replace(b, pubnonces=(bytes([2]) * 66,))),
     ),
     "a node that counts one satoshi": (
         "N4",
         "node0",
-        changed(SignedKept, lambda b: replace(b, leaving_sats=1, fee_sats=0, payments=())),
+        changed(SignedRecord, lambda b: replace(b, leaving_sats=1, fee_sats=0, payments=())),
     ),
     "a node whose budget's clock runs backwards": (
         "N4",
         "node0",
-        changed(SignedKept, lambda b: replace(b, budget_ms=0), only=3),
+        changed(SignedRecord, lambda b: replace(b, budget_ms=0), only=3),
     ),
-    "a node with a looser policy under the old digest": ("N4", "node0", changed(PolicyKept, loosened)),
+    "a node with a looser policy under the old digest": ("N4", "node0", changed(PolicyRecord, loosened)),
     "a node without its newest records": ("N5", "node0", lambda records: records[:-40]),
     "a node with a record in between": ("N5", "node0", lambda records: [*records[:60], *records[59:]]),
     "a node that never approved": ("N6", "node0", no_approval_of_the_first_signed),
-    "a request that no client signed": ("N6", "node0", changed(RequestKept, forged_request)),
-    "a request that is no letter": ("N6", "node0", changed(RequestKept, no_letter)),
-    "a transaction that nobody signed": ("N6", "coord", changed(FinalKept, forged_transaction)),
+    "a request that no client signed": ("N6", "node0", changed(RequestRecord, forged_request)),
+    "a request that is no letter": ("N6", "node0", changed(RequestRecord, no_message)),
+    "a transaction that nobody signed": ("N6", "coord", changed(FinalRecord, forged_transaction)),
     "a node that signed another spend": (
         "N6",
         "node0",
-        changed(SignedKept, lambda b: replace(b, spend_id=bytes(32))),
+        changed(SignedRecord, lambda b: replace(b, spend_id=bytes(32))),
     ),
 }

@@ -8,7 +8,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.messages.codec import Letter, Mouth
+from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import Kind, Nonces, OrderEntry, PartialSignatures, Request, Verdict
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
@@ -61,7 +61,7 @@ class Thief:
         self.wallet: Wallet = self.world.make_wallet()
         self.coordinator = EvilCoordinator(self.world)
         self.client = self.world.seats["client"].identity
-        self.mouth = Mouth(self.client, self.world.roster.cluster_id, b"mean" * 4)
+        self.message_signer = MessageSigner(self.client, self.world.roster.cluster_id, b"mean" * 4)
         self.nonces = 0
 
     def psbt(
@@ -85,12 +85,12 @@ class Thief:
             locktime=locktime,
         )
 
-    def ask(self, node: str, psbt: bytes, *, life_ms: int = REQUEST_LIFE_MS) -> tuple[Subject, list[Letter]]:
+    def ask(self, node: str, psbt: bytes, *, life_ms: int = REQUEST_LIFE_MS) -> tuple[Subject, list[Message]]:
         """A new request, signed by the client, put before one node; what the node answered."""
         self.nonces += 1
         body = Request(psbt, "", self.nonces.to_bytes(32, "big"))
         subject = describe(self.wallet, body, self.client.public)
-        request = self.mouth.say(
+        request = self.message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
             body,
@@ -107,13 +107,13 @@ class Thief:
         assert isinstance(verdict, Verdict)
         return verdict
 
-    def entries(self, subject: Subject, answers: list[Letter]) -> tuple[OrderEntry, ...]:
+    def entries(self, subject: Subject, answers: list[Message]) -> tuple[OrderEntry, ...]:
         """The approvals of node0 (already there) and node1."""
         verdict, nonces = answers
         assert isinstance(nonces.body, Nonces)
         return (OrderEntry(verdict.signed, nonces.signed), self.coordinator.entry("node1", self.request))
 
-    def order(self, node: str, subject: Subject, entries: tuple[OrderEntry, ...]) -> Letter:
+    def order(self, node: str, subject: Subject, entries: tuple[OrderEntry, ...]) -> Message:
         """What a node answers to an order."""
         return self.coordinator.order(node, entries, self.wallet.wallet_id, subject.request_id)[0]
 

@@ -16,11 +16,11 @@ from cluster.judge.grants import Grants
 from cluster.judge.judgement import Judge, Judgement, Words
 from cluster.judge.profiles import Profiles
 from cluster.machine.step import Now, Step
-from cluster.messages.codec import IDEMPOTENT, Letter, open_letter
+from cluster.messages.codec import IDEMPOTENT, Message, open_message
 from cluster.messages.kinds import Kind, Nonces, PartialSignatures
-from cluster.records.clocks import RecoveredKept
-from cluster.records.held import SessionKept
-from cluster.records.journal import FinalKept, RequestKept, SignedKept, read
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.held import SessionRecord
+from cluster.records.journal import FinalRecord, RequestRecord, SignedRecord, read
 from cluster.records.log import Body, Record
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -44,7 +44,7 @@ class WatchedJudge:
             self.approved.add(subject.request_id)
         return judgement
 
-    def book(self, kept: SignedKept, wallet_id: bytes) -> None:
+    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
         """Count it, and note that it was counted."""
         self.booked.add(kept.spend_id)
         self.inner.book(kept, wallet_id)
@@ -89,7 +89,7 @@ class WatchedJudge:
         """The other's."""
         return self.inner.choose(now)
 
-    def needs(self, kept: SignedKept, wallet_id: bytes) -> bool:
+    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
         """The other's."""
         return self.inner.needs(kept, wallet_id)
 
@@ -105,7 +105,7 @@ class WatchedJudge:
         """The other's."""
         return self.inner.clock_entry(now)
 
-    def recovery_entry(self, now: Now) -> RecoveredKept | None:
+    def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """The other's."""
         return self.inner.recovery_entry(now)
 
@@ -152,29 +152,29 @@ class Watch:
     def look(self, name: str, public: bytes, step: Step, disk: Sequence[Record]) -> None:
         """Check one step; `disk` already holds what it remembers."""
         judge = self.judges.get(name)
-        for record in step.remember:
+        for record in step.store:
             entry = read(record)
-            if isinstance(entry, SignedKept):
+            if isinstance(entry, SignedRecord):
                 self._signed(name, entry, judge)
-            elif isinstance(entry, SessionKept):
+            elif isinstance(entry, SessionRecord):
                 for pubnonce in (nonce for part in entry.signers for nonce in part.pubnonces):
                     request = self.requests_of_nonce.setdefault((name, pubnonce), entry.request_id)
                     assert request == entry.request_id, "a nonce met two requests"
-            elif isinstance(entry, FinalKept):
+            elif isinstance(entry, FinalRecord):
                 txid = _txid(entry.transaction)
                 assert self.txid_of_request.setdefault(entry.request_id, txid) == txid, "two transactions"
-            elif isinstance(entry, RequestKept):
+            elif isinstance(entry, RequestRecord):
                 self.requests.add(entry.request.letter)
         if judge is not None:
             assert judge.booked >= self.signed_spends.get(name, set()), "a budget was refunded"
             judge.approved.clear()
-        for outgoing in step.say:
-            letter = open_letter(outgoing.letter, outgoing.signature, public)
-            is_bound = letter.header.kind in IDEMPOTENT  # may go to another coordinator as it is
-            assert is_bound or letter.header.addressee == outgoing.addressee
-            self._letter(name, letter, disk)
+        for outgoing in step.send:
+            message = open_message(outgoing.letter, outgoing.signature, public)
+            is_bound = message.header.kind in IDEMPOTENT  # may go to another coordinator as it is
+            assert is_bound or message.header.addressee == outgoing.addressee
+            self._message(name, message, disk)
 
-    def _signed(self, name: str, kept: SignedKept, judge: WatchedJudge | None) -> None:
+    def _signed(self, name: str, kept: SignedRecord, judge: WatchedJudge | None) -> None:
         assert judge is not None, "only a node signs"
         assert kept.request_id in judge.approved, "signed without a policy check of this moment"
         for pubnonce in kept.pubnonces:
@@ -184,19 +184,19 @@ class Watch:
         assert spend == kept.spend_id, "two spends under one request id"
         self.signed_spends.setdefault(name, set()).add(kept.spend_id)
 
-    def _letter(self, name: str, letter: Letter, disk: Sequence[Record]) -> None:
-        session_id = letter.header.session_id
-        if letter.header.kind is Kind.PARTIAL_SIGNATURES:
-            assert isinstance(letter.body, PartialSignatures)
-            psigs = letter.body.psigs
+    def _message(self, name: str, message: Message, disk: Sequence[Record]) -> None:
+        session_id = message.header.session_id
+        if message.header.kind is Kind.PARTIAL_SIGNATURES:
+            assert isinstance(message.body, PartialSignatures)
+            psigs = message.body.psigs
             durable = any(
-                isinstance(entry, SignedKept) and (entry.session_id, entry.psigs) == (session_id, psigs)
+                isinstance(entry, SignedRecord) and (entry.session_id, entry.psigs) == (session_id, psigs)
                 for entry in map(read, reversed([r for r in disk if r.kind == "signed"]))
             )
             assert durable, "a partial signature left before it was on disk"
             assert self.psigs.setdefault((name, session_id), psigs) == psigs, "same order, other bytes"
-        elif isinstance(letter.body, Nonces):
-            for pubnonce in letter.body.pubnonces:
+        elif isinstance(message.body, Nonces):
+            for pubnonce in message.body.pubnonces:
                 assert (name, pubnonce) not in self.sessions_of_nonce, "used nonces were offered again"
 
 

@@ -43,11 +43,11 @@ def rough(random: Random, *, lose: float, repeat: float, alter: float, late_ms: 
             return
         copies = 1 + (random.random() < repeat)
         for _ in range(copies):
-            letter = envelope.letter
+            message = envelope.letter
             if random.random() < alter:
-                at = random.randrange(len(letter))
-                letter = letter[:at] + bytes([letter[at] ^ (1 << random.randrange(8))]) + letter[at + 1 :]
+                at = random.randrange(len(message))
+                message = message[:at] + bytes([message[at] ^ (1 << random.randrange(8))]) + message[at + 1 :]
             delay_ms = random.randint(1, late_ms)
-            yield Envelope(envelope.sender, envelope.addressee, letter, envelope.signature, delay_ms)
+            yield Envelope(envelope.sender, envelope.addressee, message, envelope.signature, delay_ms)
 
     return hook

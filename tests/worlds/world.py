@@ -32,15 +32,15 @@ from cluster.judge.swaps import SwapBook
 from cluster.keys.seed import Secrets
 from cluster.machine.step import Notice, Now, Outgoing, Step
 from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision, SignedLetter
+from cluster.messages.kinds import Decision, SignedMessage
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown, OwnerSays
 from cluster.node.vault import Vault
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import SignedKept
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import SignedRecord
 from cluster.records.listed import Listed
 from cluster.records.log import Anchored, Body, Record
-from cluster.records.past import Chain
+from cluster.records.past import RecordLog
 from cluster.requests.subject import Subject
 from cluster.roster.roster import (
     ClientEntry,
@@ -110,7 +110,7 @@ class Seat:
     said: list[Outgoing] = field(default_factory=list)
     anchor: Anchored = field(default_factory=Anchored)
     told: list[Notice] = field(default_factory=list)
-    chain: Chain = field(default_factory=Listed)
+    chain: RecordLog = field(default_factory=Listed)
 
 
 @dataclass
@@ -159,7 +159,7 @@ class ScriptedJudge:
         """Nobody froze anything."""
         return Holds(Roster(1, "regtest", bytes(32), 1, (), (), (), ()))
 
-    def book(self, kept: SignedKept, wallet_id: bytes) -> None:
+    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
         """Count by spend id."""
         self.booked.setdefault(kept.spend_id, []).append(kept.session_id)
 
@@ -167,7 +167,7 @@ class ScriptedJudge:
         """It keeps no books."""
         return {}
 
-    def needs(self, kept: SignedKept, wallet_id: bytes) -> bool:
+    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
         """It keeps no books."""
         return False
 
@@ -194,7 +194,7 @@ class ScriptedJudge:
         """No clock of its own."""
         return None
 
-    def recovery_entry(self, now: Now) -> RecoveredKept | None:
+    def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """Never rebuilt."""
         return None
 
@@ -353,7 +353,7 @@ class World:
         common = Common(
             roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=boot_id
         )
-        dialled = [self.seats[one].identity.public for one in self.coordinator_names]
+        connected = [self.seats[one].identity.public for one in self.coordinator_names]
         if name in self.node_names:
             seat.vault = Vault(
                 lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode())
@@ -368,21 +368,21 @@ class World:
             seat.machine = Coordinator(records=seat.chain, **common)
         elif name in self.people:
             seat.machine = Person(
-                book=PersonBook.of(seat.disk), coordinators=dialled, read_texts=profile_of_texts, **common
+                book=PersonBook.of(seat.disk), coordinators=connected, read_texts=profile_of_texts, **common
             )
         else:
-            seat.machine = Client(book=WalletBook.of(seat.disk), coordinators=dialled, **common)
+            seat.machine = Client(book=WalletBook.of(seat.disk), coordinators=connected, **common)
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
 
     def snapshot(self, name: str, kept_ms: int = 0) -> None:
         """What a machine does in idle time: it puts away what ended so long ago."""
         machine = self.seats[name].machine
         assert isinstance(machine, Node | Coordinator)
-        shelf = machine.signing.tickets if isinstance(machine, Node) else machine.signing.jobs
-        shelf.kept_ms = kept_ms
+        request_store = machine.signing.tickets if isinstance(machine, Node) else machine.signing.jobs
+        request_store.kept_ms = kept_ms
         self.perform(name, machine.snapshot(self.clock(name), self.entropy()))
 
-    def chain(self, name: str) -> Chain:
+    def chain(self, name: str) -> RecordLog:
         """How a machine reads its disk."""
         return Listed(self.seats[name].disk)
 
@@ -397,11 +397,11 @@ class World:
         moment = self.crash.moment if self.crash is not None and dies else ""
         seat.steps += 1
         if moment != "before":
-            seat.disk.extend(step.remember)
+            seat.disk.extend(step.store)
             seat.wake_at_ms = step.wake_at_ms
             seat.told.extend(step.notify)
             self.watch.look(name, seat.identity.public, step, seat.disk)
-            for outgoing in step.say if moment != "committed" else ():
+            for outgoing in step.send if moment != "committed" else ():
                 seat.said.append(outgoing)
                 self.send(name, outgoing)
         if dies:
@@ -544,7 +544,7 @@ class World:
         note_text: str = "",
         *,
         life_ms: int = REQUEST_LIFE_MS,
-        intent: SignedLetter | None = None,
+        intent: SignedMessage | None = None,
         leaf: str = "",
     ) -> SigningView:
         """The client asks for signatures."""

@@ -6,13 +6,13 @@ import time
 
 from assent._client.lightning.status import (
     POLL_S,
-    dialer_of,
+    connector_of,
     provider_says,
     refresh_reports,
     summary,
     what_next,
 )
-from assent._client.state import Purse
+from assent._client.state import SyncedWallet
 from assent.cli.lightning import invoice as shown
 from cluster.errors import Refused, UsageError
 from cluster.walletdb.provider import LEAST_BLOCKS, ask_provider
@@ -31,7 +31,7 @@ LEAST_S = 600
 """A provider pays once the coins are in a block; nodes refuse an invoice that ends before that can be."""
 
 
-def every_swap(found: Purse) -> list[Offered]:
+def every_swap(found: SyncedWallet) -> list[Offered]:
     """All of a wallet, the oldest first; the chain is asked about those that have not ended."""
 
     def is_open(one: Offered) -> bool:
@@ -43,14 +43,14 @@ def every_swap(found: Purse) -> list[Offered]:
     return [found.followed(one) if is_open(one) else one for one in found.swaps.all()]
 
 
-def lockup_notes(found: Purse) -> dict[str, str]:
+def lockup_notes(found: SyncedWallet) -> dict[str, str]:
     """Return what became of each swap, for a phone's history, by the txid of its lockup."""
     swaps = every_swap(found)
     refresh_reports(found, [one for one in swaps if found.swaps.coins(one)], max_age_s=POLL_S)
     return {point.txid[::-1].hex(): summary(found, one) for one in swaps for point in found.swaps.coins(one)}
 
 
-def check_payable(found: Purse, invoice: Invoice) -> None:
+def check_payable(found: SyncedWallet, invoice: Invoice) -> None:
     """Refused or UsageError, unless coins may be locked for it: a second lockup would be the provider's to take."""
     for one in found.swaps.of(invoice):
         current = found.followed(one)
@@ -69,7 +69,7 @@ def check_payable(found: Purse, invoice: Invoice) -> None:
         )
 
 
-def offer_for(found: Purse, invoice: Invoice, provider: str) -> Offered:
+def offer_for(found: SyncedWallet, invoice: Invoice, provider: str) -> Offered:
     """A proven offer, on the disk: that provider's earlier one, or a new one. Without a provider, the last is asked."""
     check_payable(found, invoice)
     found.online()
@@ -91,7 +91,7 @@ def offer_for(found: Purse, invoice: Invoice, provider: str) -> Offered:
             return one
     try:
         swap, amount, provider_id = ask_provider(
-            provider, invoice, found.known.wallet.public, height, dialer_of(found)
+            provider, invoice, found.known.wallet.public, height, connector_of(found)
         )
     except NotProven as wrong:
         raise UsageError(str(wrong)) from None
@@ -103,7 +103,7 @@ def offer_for(found: Purse, invoice: Invoice, provider: str) -> Offered:
     return kept
 
 
-def facts_of(found: Purse, one: Offered) -> dict[str, object]:
+def facts_of(found: SyncedWallet, one: Offered) -> dict[str, object]:
     """A swap, for scripts."""
     address = script_to_address(one.script, found.known.wallet.public.network)
     report, claims = found.swaps.report(one), found.swaps.claims_without_receipt(one)
@@ -130,7 +130,7 @@ def facts_of(found: Purse, one: Offered) -> dict[str, object]:
     }
 
 
-def lines_of(found: Purse, one: Offered) -> list[str]:
+def lines_of(found: SyncedWallet, one: Offered) -> list[str]:
     """A swap, for people."""
     facts, locked = facts_of(found, one), sum(found.swaps.locked(one).values())
     state, report = found.swaps.state(one), found.swaps.report(one)
@@ -156,6 +156,6 @@ def lines_of(found: Purse, one: Offered) -> list[str]:
     return [*lines, *([f"receipt  {one.preimage.hex()}"] if one.preimage else [])]
 
 
-def state_of(found: Purse, one: Offered) -> str:
+def state_of(found: SyncedWallet, one: Offered) -> str:
     """Return a swap's state for people. JSON has `locked` for `claimed`, so that scripts keep waiting."""
     return "claimed" if found.swaps.claims_without_receipt(one) else found.swaps.state(one)

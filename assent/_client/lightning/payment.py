@@ -12,11 +12,11 @@ from assent._client.lightning.offers import check_payable, facts_of, offer_for
 from assent._client.lightning.refund import refunded
 from assent._client.lightning.status import POLL_S, provider_says, refresh_reports, what_next
 from assent._client.payment import begin, carry, understood
-from assent._client.session import ClientCall
-from assent._client.state import Purse
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
 from assent.cli.money.dry_run import show
 from cluster.errors import PeerError, Refused, Waiting
-from cluster.walletdb.payments import Begun, meant_by
+from cluster.walletdb.payments import PendingPayment, meant_by
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import Offered
 from policy.profile.spend_words import describe
@@ -32,8 +32,8 @@ _LOOK_EVERY_S = 3.0
 class InvoicePayment:
     """One invoice at one wallet; `rate` gives sat/kvB, and `coins` are those that a person named."""
 
-    client: ClientCall
-    found: Purse
+    client: ClientSession
+    found: SyncedWallet
     invoice: Invoice
     rate: Callable[[], int]
     provider: str = ""
@@ -107,7 +107,7 @@ class InvoicePayment:
     def _locked(self, wait_s: float) -> Offered:
         """The swap whose lockup is signed and sent."""
         client, found, meant = self.client, self.found, meant_by(self.invoice)
-        begun: Begun = found.payments.open(meant) or begin(client, found, meant, self.draft())
+        begun: PendingPayment = found.payments.open(meant) or begin(client, found, meant, self.draft())
         subject = understood(client, found, begun.psbt, "")
         [one] = found.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
         self._check_same(one)

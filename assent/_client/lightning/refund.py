@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from assent._client.payment import understood
-from assent._client.session import ClientCall
-from assent._client.state import Purse
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
 from assent.cli.sign import ask
 from chain.source import ChainFault
 from cluster.devices.asked import same_request
@@ -23,8 +23,8 @@ __all__ = ["refunded"]
 
 
 def refunded(
-    client: ClientCall,
-    found: Purse,
+    client: ClientSession,
+    found: SyncedWallet,
     one: Offered,
     locked: Mapping[OutPoint, int],
     rate: Callable[[], int],
@@ -66,7 +66,7 @@ def refunded(
     return signed
 
 
-def _signed(client: ClientCall, found: Purse, psbt: bytes, wait_s: float) -> SignedTransaction:
+def _signed(client: ClientSession, found: SyncedWallet, psbt: bytes, wait_s: float) -> SignedTransaction:
     subject = understood(client, found, psbt, "")
     for line in describe(subject.spend):
         client.call.output.talk(f"  {line}")

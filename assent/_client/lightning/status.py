@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from threading import Thread
 
-from assent._client.state import Purse
-from chain.connector import Dialer
+from assent._client.state import SyncedWallet
+from chain.connector import Connector
 from cluster.process.config import read_config
 from cluster.walletdb.provider import Report, ask_status, host_of
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import Offered
 
-__all__ = ["dialer_of", "provider_says", "refresh_reports", "summary", "what_next"]
+__all__ = ["connector_of", "provider_says", "refresh_reports", "summary", "what_next"]
 
 STATUS_WAIT_S = 3.0
 """All providers together get this long, and longer by the Dialer's factor through a proxy."""
@@ -23,12 +23,12 @@ POLL_S = 30
 """A command that waits, or a phone that refreshes, asks about a swap at most this often."""
 
 
-def dialer_of(found: Purse) -> Dialer:
+def connector_of(found: SyncedWallet) -> Connector:
     """Return the route to providers, with the SOCKS proxy of config.yaml."""
-    return Dialer(read_config(found.call.place("client")).socks)
+    return Connector(read_config(found.call.locate("client")).socks)
 
 
-def refresh_reports(found: Purse, swaps: Sequence[Offered], *, max_age_s: int = 0) -> None:
+def refresh_reports(found: SyncedWallet, swaps: Sequence[Offered], *, max_age_s: int = 0) -> None:
     """Ask the providers about those of these swaps that are open, and store the answers. Failures are stored too."""
     now_s = int(time.time())
     due: dict[str, list[tuple[Offered, Report]]] = {}
@@ -38,13 +38,13 @@ def refresh_reports(found: Purse, swaps: Sequence[Offered], *, max_age_s: int = 
             due.setdefault(one.provider, []).append((one, report))
     if not due:
         return
-    dialer, answers = dialer_of(found), dict[bytes, Report]()
-    deadline = time.monotonic() + max(dialer.timeout_s(host_of(url), STATUS_WAIT_S) for url in due)
+    connector, answers = connector_of(found), dict[bytes, Report]()
+    deadline = time.monotonic() + max(connector.timeout_s(host_of(url), STATUS_WAIT_S) for url in due)
 
     def ask(url: str) -> None:
         for one, report in due[url]:
             if time.monotonic() < deadline:
-                answers[one.script] = ask_status(url, report, dialer, STATUS_WAIT_S)
+                answers[one.script] = ask_status(url, report, connector, STATUS_WAIT_S)
 
     # Daemon threads: no socket timeout bounds a name lookup, and one dead provider must not hide the others.
     threads = [Thread(target=ask, args=(url,), daemon=True) for url in due]
@@ -57,12 +57,12 @@ def refresh_reports(found: Purse, swaps: Sequence[Offered], *, max_age_s: int = 
         found.swaps.keep_report(one, replace(answer, asked_s=now_s))
 
 
-def _is_open(found: Purse, one: Offered) -> bool:
+def _is_open(found: SyncedWallet, one: Offered) -> bool:
     state = found.swaps.state(one)
     return state is SwapState.LOCKED or (state is SwapState.OFFERED and found.book.height < one.swap.timeout)
 
 
-def provider_says(found: Purse, one: Offered) -> str:
+def provider_says(found: SyncedWallet, one: Offered) -> str:
     """Describe the provider's last answer about an open swap; "" if there is none."""
     report = found.swaps.report(one)
     if not _is_open(found, one):
@@ -78,7 +78,7 @@ def provider_says(found: Purse, one: Offered) -> str:
     return "; ".join(parts)
 
 
-def what_next(found: Purse, one: Offered) -> str:
+def what_next(found: SyncedWallet, one: Offered) -> str:
     """Say how an open swap can end, judging by the chain alone."""
     if found.swaps.claims_without_receipt(one):
         return (
@@ -101,7 +101,7 @@ def _duration(blocks: int) -> str:
     return f"{round(blocks / 6)} hours" if blocks < 288 else f"{round(blocks / 144)} days"
 
 
-def summary(found: Purse, one: Offered) -> str:
+def summary(found: SyncedWallet, one: Offered) -> str:
     """Describe a swap for a phone's history, which shows 400 characters: the provider's free text comes last."""
     state, report = found.swaps.state(one), found.swaps.report(one)
     if state is SwapState.PAID:

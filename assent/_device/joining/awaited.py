@@ -10,12 +10,12 @@ from cluster.storage.datadir import DataDir
 __all__ = ["awaited"]
 
 
-def awaited(place: DataDir) -> tuple[dict[str, object], str] | None:
+def awaited(datadir: DataDir) -> tuple[dict[str, object], str] | None:
     """Facts and lines, while `assent start` or `assent join` has not come to its end here; None otherwise."""
-    progress = kept(place, "node", Progress)
+    progress = kept(datadir, "node", Progress)
     if progress is None:
         return None
-    table = place.beside("coordinator")
+    table = datadir.beside("coordinator")
     invited = kept(table, "coordinator", Invited) if table.path.exists() else None
     command = "assent join" if invited is None else "assent start"
     lines = [f"no wallet is here yet: `{command}` goes on"]
@@ -25,16 +25,16 @@ def awaited(place: DataDir) -> tuple[dict[str, object], str] | None:
         lines += [
             f"  waiting for {name}: `assent join` there"
             for name in missing
-            if name != read_config(place).name
+            if name != read_config(datadir).name
         ]
     elif invited is not None:
-        lines += _before_the_first_yes(invited)
+        lines += _before_the_first_approval(invited)
     else:
         lines.append("  `assent status` on the first device names who is awaited")
     return {"joining": command, "awaited": missing}, "\n".join(lines)
 
 
-def _before_the_first_yes(invited: Invited) -> list[str]:
+def _before_the_first_approval(invited: Invited) -> list[str]:
     """Until then nothing is written down, and only the table knows who has come."""
     from assent.cli.joining.pairing import seated
 

@@ -22,9 +22,9 @@ from cluster.judge.profiles import Texts
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
 from cluster.process.config import BESIDE, Config, read_config, write_config
-from cluster.process.gateway_config import DoorConfig
+from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party, opened, public_file
-from cluster.records.journal import RosterKept, note
+from cluster.records.journal import RosterRecord, note
 from cluster.roster.public_part import PublicPart, read_public_part, write_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file, write_private, write_public
@@ -37,31 +37,31 @@ def name_beside(name: str, role: str) -> str:
     return f"{name}-{role}"
 
 
-def clear_half_made(place: DataDir) -> None:
+def clear_half_made(datadir: DataDir) -> None:
     """Remove what an interruption left of a directory without a seed: its words were shown to nobody yet."""
     left = (
-        place.config_file,
-        public_file(place),
-        anchor_path(place),
-        *place.path.glob(f"{place.database.name}*"),
+        datadir.config_file,
+        public_file(datadir),
+        anchor_path(datadir),
+        *datadir.path.glob(f"{datadir.database.name}*"),
     )
     for file in left:
         file.unlink(missing_ok=True)
 
 
-def anchor_path(place: DataDir) -> Path:
+def anchor_path(datadir: DataDir) -> Path:
     """Where a new device's anchor is: beside its records, so that it starts without its peers after a restart.
 
     On another disk it would protect from an old copy of this one too; `assent doctor` asks for that later.
     """
-    return place.root / f"{place.network}.anchor"
+    return datadir.root / f"{datadir.network}.anchor"
 
 
 def _check_same(party: Party, read: Read) -> None:
     """StateError where another roster stands already: it is final."""
     if party.roster_exact != read.plan.roster:
         raise StateError(
-            f"{party.place.path}: another roster was accepted here already: make this device anew, in a new --datadir"
+            f"{party.datadir.path}: another roster was accepted here already: make this device anew, in a new --datadir"
         )
 
 
@@ -69,7 +69,7 @@ def _check_same(party: Party, read: Read) -> None:
 class Device:
     """A device whose owner is at the terminal; `seed` is the node's, and lives as long as this command."""
 
-    place: DataDir
+    datadir: DataDir
     role: str
     name: str
     seed: Seed = field(repr=False)
@@ -78,7 +78,7 @@ class Device:
 
     def place_of(self, role: str) -> DataDir:
         """Where a party lives: the node (or person) where it always did, the others below it."""
-        return self.place.beside(role) if role in BESIDE else self.place
+        return self.datadir.beside(role) if role in BESIDE else self.datadir
 
     def seed_of(self, role: str) -> Seed:
         """The seed of a party: the node's own, or one that tells nothing of it."""
@@ -101,8 +101,8 @@ class Device:
         self.name = name
         self.settle(lambda config: replace(config, name=name))
         roles = () if self.role == "node" else self.part().roles
-        part = make_part(read_config(self.place), self.seed, "", roles)
-        write_public(public_file(self.place), write_public_part(part, self.me.identity), replace=True)
+        part = make_part(read_config(self.datadir), self.seed, "", roles)
+        write_public(public_file(self.datadir), write_public_part(part, self.me.identity), replace=True)
 
     def part(self, role: str = "") -> PublicPart:
         """A party's public part."""
@@ -110,21 +110,21 @@ class Device:
 
     def check_own(self, role: str) -> None:
         """StateError unless the party that lives there has the keys that this device gives it."""
-        own = self.seed_of(role).keys(self.place.network).identity().public
+        own = self.seed_of(role).keys(self.datadir.network).identity().public
         if self.part(role).identity != own:
             raise StateError(f"{self.place_of(role).path}: another party lives here, and nothing was changed")
 
     @property
     def me(self) -> Me:
         """Who sits at the table."""
-        return Me(self.part(), self._file(self.role), self.seed.keys(self.place.network).identity())
+        return Me(self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity())
 
     def _file(self, role: str) -> bytes:
         return read_file(public_file(self.place_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
         """Change the config.yaml of the node (or person), and of other parties here."""
-        for place in (self.place, *map(self.place_of, roles)):
+        for place in (self.datadir, *map(self.place_of, roles)):
             write_private(place.config_file, write_config(change(read_config(place))))
 
     def moved(self, endpoint: str, read: Read, *roles: str) -> None:
@@ -133,10 +133,10 @@ class Device:
         if entry.endpoint != endpoint:
             self.settle(lambda config: replace(config, coordinators={entry.name: endpoint}), *roles)
 
-    def let_phones_in(self, door: DoorConfig) -> None:
+    def let_phones_in(self, gateway: GatewayConfig) -> None:
         """Write down where phones reach the coordinator, now at the table and later."""
         place = self.place_of("coordinator")
-        config = replace(read_config(place), door=door)
+        config = replace(read_config(place), door=gateway)
         write_private(place.config_file, write_config(config))
 
     def accept(self, read: Read) -> None:
@@ -150,8 +150,8 @@ class Device:
                 if party.roster is not None:
                     _check_same(party, read)
                     continue
-                records = [note(RosterKept(time.time_ns() // 1_000_000, read.plan.roster))]
+                records = [note(RosterRecord(time.time_ns() // 1_000_000, read.plan.roster))]
                 if role == "node":
                     policy = Texts(read.plan.policies[read.place])
-                    records.append(note(first_policy(policy, self.place.network)))
+                    records.append(note(first_policy(policy, self.datadir.network)))
                 party.append(records)

@@ -13,7 +13,7 @@ from pathlib import Path
 from threading import Thread
 
 from assent._client.records import book_of
-from assent._client.session import ClientCall
+from assent._client.session import ClientSession
 from assent._device.joining.device import Device
 from assent.cli.asking import ask, ask_node, runs
 from assent.cli.backup import read_backup_file
@@ -62,9 +62,9 @@ def finished(call: Call, device: Device, read: Read, *, proposes: bool) -> Made:
 
     `proposes`: this is the first device, whose client asks the nodes for the key.
     """
-    if not runs(device.place):
+    if not runs(device.datadir):
         call.output.talk("starting this device's processes...")
-        in_background(device.place, device.passphrase)
+        in_background(device.datadir, device.passphrase)
     call.output.talk("making the key; each device that is on does its part by itself")
     backup = _beside(
         lambda: _owners_part(device, read), lambda: _propose(call, device, read) if proposes else None
@@ -96,7 +96,7 @@ def _beside(first: Callable[[], Path], second: Callable[[], None]) -> Path:
 def _propose(call: Call, device: Device, read: Read) -> None:
     """The first device's client proposes exactly the wallet that the words covered, or goes on with that."""
     with opened(device.place_of("client"), "client") as party:
-        client = ClientCall(call, party, party.keys(device.seed_of("client")), book_of(party))
+        client = ClientSession(call, party, party.keys(device.seed_of("client")), book_of(party))
         for subject, charter in tries(read.charter, read.roster).items():
             earlier = client.book.proposed.get(subject)
             if earlier is not None and earlier.failed == DECLINED:
@@ -117,32 +117,32 @@ def _owners_part(device: Device, read: Read) -> Path:
     # Where no key came of it, it is proposed again.
     _wait(lambda: not _agreed(device, ours) and bool(_stage(device, ours)), "the key")
     name = read.charter.name
-    file = device.place.backup_dir / f"{name}.json"
-    write_private(file, ask(device.place, {"do": "backup", "wallet": name}, BackupFile).file.encode())
+    file = device.datadir.backup_dir / f"{name}.json"
+    write_private(file, ask(device.datadir, {"do": "backup", "wallet": name}, BackupFile).file.encode())
     wallet = read_backup_file(file)[1]
     shown = {"wallet_id": wallet.wallet_id.hex(), "acknowledgement": wallet.acknowledgement.hex()}
-    ask(device.place, {"do": "copy", **shown}, Copied)
+    ask(device.datadir, {"do": "copy", **shown}, Copied)
     _wait(lambda: _stage(device, ours) == Stage.COMPLETE, "the other devices' copies")
     return file
 
 
 def _agreed(device: Device, ours: Ours) -> bool:
     """Say yes if the node asks about one of these wallets; whether it did."""
-    waiting = ask(device.place, {"do": "pending"}, dict[str, list[Matter]])["pending"]
+    waiting = ask(device.datadir, {"do": "pending"}, dict[str, list[Matter]])["pending"]
     asked = {one.id for one in waiting if isinstance(one, WalletProposed)} & {
         subject.hex() for subject in ours
     }
     for subject in asked:
-        challenge = ask_node(device.place, {"do": "challenge"})["challenge"]
+        challenge = ask_node(device.datadir, {"do": "challenge"})["challenge"]
         answer = {"do": "answer", "id": subject, "yes": True, "number": "", "challenge": challenge}
-        ask_node(device.place, proof_of(answer, device.seed.keys(device.place.network).identity().sign))
+        ask_node(device.datadir, proof_of(answer, device.seed.keys(device.datadir.network).identity().sign))
     return bool(asked)
 
 
 def _stage(device: Device, ours: Ours) -> str:
     """How far the one of these wallets is whose key exists; "" where none does."""
     ids = {charter.wallet_id.hex() for charter in ours.values()}
-    return next((one.stage for one in wallets_of(device.place) if one.wallet_id in ids), "")
+    return next((one.stage for one in wallets_of(device.datadir) if one.wallet_id in ids), "")
 
 
 def _wait(until: Callable[[], bool], what: str) -> None:

@@ -7,7 +7,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 from cluster.errors import StateError
-from cluster.joining.pairing_server import TableKept
+from cluster.joining.pairing_server import PairingServerRecord
 from cluster.joining.planning import Wish
 from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.messages.codec import decode, encode
@@ -34,7 +34,7 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     people: int
     ends_at_ms: int
     host: Bytes32
-    kept: TableKept | None = None
+    kept: PairingServerRecord | None = None
     offline: tuple[str, ...] = ()
 
     @property
@@ -51,14 +51,14 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 Kept = TypeVar("Kept", Progress, Invited)
 
 
-def keep(place: DataDir, role: str, what: Progress | Invited) -> None:
+def keep(datadir: DataDir, role: str, what: Progress | Invited) -> None:
     """Write it down, whole or not at all."""
-    write_private(place.path / FILES[role], encode(what))
+    write_private(datadir.path / FILES[role], encode(what))
 
 
-def kept(place: DataDir, role: str, kind: type[Kept]) -> Kept | None:
+def kept(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     """What was written down; None if there is nothing, StateError if it makes no sense."""
-    path = place.path / FILES[role]
+    path = datadir.path / FILES[role]
     if not path.exists():
         return None
     try:
@@ -70,6 +70,6 @@ def kept(place: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     return found
 
 
-def forget(place: DataDir, role: str) -> None:
+def forget(datadir: DataDir, role: str) -> None:
     """All is done."""
-    (place.path / FILES[role]).unlink(missing_ok=True)
+    (datadir.path / FILES[role]).unlink(missing_ok=True)

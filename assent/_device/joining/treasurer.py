@@ -14,7 +14,7 @@ from assent.cli.call import Call
 from cluster.errors import PeerError
 from cluster.joining.plan import Read
 from cluster.joining.retries import tries
-from cluster.process.device_connection import PersonLine, now
+from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
 from taproot import RECEIVE, WalletPath
 
@@ -28,7 +28,7 @@ def give_wallet(call: Call, device: Device, read: Read) -> None:
     """Wait until the other devices have made the wallet, and show its first address; it may also come later."""
     call.output.talk("waiting for the other devices to make the key")
     address = _first_address(device, read)
-    facts = {"name": device.name, "network": device.place.network, "datadir": str(device.place.path)}
+    facts = {"name": device.name, "network": device.datadir.network, "datadir": str(device.datadir.path)}
     if address:
         call.output.talk(
             f"\nThe wallet {read.charter.name} is ready. Its first address, the same on every device:\n"
@@ -43,11 +43,11 @@ def _first_address(device: Device, read: Read) -> str:
     ours = {charter.wallet_id: charter for charter in tries(read.charter, read.roster).values()}
     end = time.monotonic() + PATIENCE_S
     with (
-        opened(device.place, "person") as party,
-        PersonLine(party, party.keys(device.seed_of("person"))) as line,
+        opened(device.datadir, "person") as party,
+        PersonConnection(party, party.keys(device.seed_of("person"))) as line,
     ):
         while time.monotonic() < end:
-            line.say(line.person.look((), now(), os.urandom(32)))
+            line.send(line.person.look((), now(), os.urandom(32)))
             with suppress(PeerError):  # the first device's coordinator may not run yet
                 line.wait(lambda: False, LOOK_S)
             for wallet_id, wallet in line.person.wallets.items():

@@ -16,7 +16,7 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
 from cluster.process.config import BESIDE, Config
 from cluster.process.party import own_identity_beside, seal_seed
-from cluster.records.journal import RosterKept, note
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Record
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import ClientEntry, CoordinatorEntry, Roster
@@ -63,10 +63,10 @@ def recover_beside(
     return made
 
 
-def _take_over(place: DataDir, seed: Seed, identity: bytes, passphrase: bytes, cost: KdfCost) -> None:
-    if own_identity_beside(place.database) != identity:
-        raise StateError(f"{place.path}: another party lives here: recover into a new --datadir")
-    write_private(place.seed_file, seal_seed(seed, passphrase, cost))
+def _take_over(datadir: DataDir, seed: Seed, identity: bytes, passphrase: bytes, cost: KdfCost) -> None:
+    if own_identity_beside(datadir.database) != identity:
+        raise StateError(f"{datadir.path}: another party lives here: recover into a new --datadir")
+    write_private(datadir.seed_file, seal_seed(seed, passphrase, cost))
 
 
 def _clients(
@@ -74,4 +74,4 @@ def _clients(
 ) -> list[Record]:
     """What a client starts from: the roster, and the wallets of these backups."""
     now_ms = time.time_ns() // 1_000_000
-    return [note(RosterKept(now_ms, encode(roster))), *taken(wallets, WalletBook(), now_ms, used)]
+    return [note(RosterRecord(now_ms, encode(roster))), *taken(wallets, WalletBook(), now_ms, used)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from assent._client.values import said_yes
+from assent._client.values import confirmed_by_user
 from assent.cli.call import Call
 from assent.cli.output import words_table
 from assent.cli.seed_phrase import read_words
@@ -14,8 +14,8 @@ from cluster.errors import ConfigError, StateError, UsageError
 from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import RosterKept, note
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Record
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, match_words
@@ -67,7 +67,7 @@ def recover_coordinator(
 def first_records(roster: bytes) -> tuple[Record, ...]:
     """The roster, and that what came before is lost: an audit goes by it."""
     at_ms = time.time_ns() // 1_000_000
-    return note(RosterKept(at_ms, roster)), note(RecoveredKept(at_ms, confirmed=False))
+    return note(RosterRecord(at_ms, roster)), note(RecoveredRecord(at_ms, confirmed=False))
 
 
 def _read_entry(call: Call, name: str, roster_file: Path) -> tuple[Roster, CoordinatorEntry]:
@@ -89,5 +89,5 @@ def compare_roster(call: Call, exact: bytes, *, yes: bool) -> None:
         return
     call.output.talk("the roster's words, to be compared with any other party (`assent roster show`):")
     call.output.talk(words_table(match_words("roster", exact)))
-    if not said_yes("All the same? Type yes"):
+    if not confirmed_by_user("All the same? Type yes"):
         raise StateError("not recovered; nothing was written")

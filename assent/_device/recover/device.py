@@ -18,7 +18,7 @@ from cluster.errors import ConfigError, UsageError
 from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.journal import RosterKept, note
+from cluster.records.journal import RosterRecord, note
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import ClientEntry, PersonEntry, Roster, RosterError
 from cluster.wallets.backup import Backup, BackupError
@@ -68,7 +68,7 @@ def recover_device(
     compare_roster(call, exact, yes=yes)
     passphrase = call.passphrase.read("New passphrase", confirm=True)
     make_datadir(
-        place, config, seed, part, passphrase, cost, records=[note(RosterKept(now_ms, exact)), *wallets]
+        place, config, seed, part, passphrase, cost, records=[note(RosterRecord(now_ms, exact)), *wallets]
     )
     seed.wipe()
     for path, (_, wallet) in zip(device.backups, read, strict=True):

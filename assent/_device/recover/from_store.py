@@ -18,14 +18,14 @@ from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config
 from cluster.process.party import public_file
 from cluster.process.state_mirror import open_store, sealer_of, where_of
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import RosterKept, UsedKept, WalletKept, note, read
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import RosterRecord, UsedRecord, WalletRecord, note, read
 from cluster.records.log import Head, Record
 from cluster.roster.public_part import PublicPart, own_entry
 from cluster.roster.roster import NodeEntry, Roster, RosterError
 from cluster.state_store import NoSuchKey, StateStore
 from cluster.state_store.batches import Batch
-from cluster.state_store.config import STORE_ID, DirectoryPlace, StorePlace, VssPlace, address_of
+from cluster.state_store.config import STORE_ID, DirectoryLocation, StorePlace, VssLocation, address_of
 from cluster.state_store.findings import Code, Finding, StoreFault
 from cluster.state_store.mark import Mark
 from cluster.state_store.mark_file import MarkFile
@@ -61,9 +61,9 @@ class _Told:
         for record in batch.records:
             if record.kind in {"roster", "wallet"}:
                 entry = read(record)
-                if isinstance(entry, RosterKept):
+                if isinstance(entry, RosterRecord):
                     self.roster = entry.roster
-                elif isinstance(entry, WalletKept):
+                elif isinstance(entry, WalletRecord):
                     self.wallets[record.wallet_id] = decode(entry.charter, Charter)
 
 
@@ -90,12 +90,12 @@ def store_place(where: str, store_id: str, token_file: Path | None, ca_file: Pat
             raise UsageError(
                 "--store-token-file and --store-ca-file are for a server; --from-store names a directory"
             )
-        return DirectoryPlace(Path(where).expanduser().absolute(), store_id)
+        return DirectoryLocation(Path(where).expanduser().absolute(), store_id)
     try:
         url = address_of(where).url
     except ValueError as error:
         raise UsageError(f"--from-store {where}: {error}") from None
-    return VssPlace(url, _absolute(token_file), _absolute(ca_file), store_id)
+    return VssLocation(url, _absolute(token_file), _absolute(ca_file), store_id)
 
 
 def recover_from_store(call: Call, where: StorePlace, seed: Seed, wish: Wish) -> None:
@@ -187,11 +187,11 @@ def _checked_anchor(path: Path | None, keys: Keys, end: Head) -> str:
 def _since(told: _Told, wish: Wish) -> list[Record]:
     """What the new disk adds: which addresses others saw used, and, where no peer can say, that records may be lost."""
     at_ms = time.time_ns() // 1_000_000
-    used = UsedKept(at_ms, wish.next_receive, wish.next_change)
+    used = UsedRecord(at_ms, wish.next_receive, wish.next_change)
     vouched = (
         [note(used, wallet_id) for wallet_id in told.wallets] if wish.next_receive or wish.next_change else []
     )
-    return [note(RecoveredKept(at_ms, confirmed=False), NO_ID), *vouched] if told.alone else vouched
+    return [note(RecoveredRecord(at_ms, confirmed=False), NO_ID), *vouched] if told.alone else vouched
 
 
 def _who(told: _Told, seed: Seed) -> tuple[Roster, NodeEntry, PublicPart]:
@@ -208,12 +208,12 @@ def _who(told: _Told, seed: Seed) -> tuple[Roster, NodeEntry, PublicPart]:
     return roster, entry, part
 
 
-def _fill(place: DataDir, source: _Source, store: Store) -> None:
+def _fill(datadir: DataDir, source: _Source, store: Store) -> None:
     """Copy; what a store that goes away leaves half-made in this new place is taken away again."""
     try:
         _copy(source, store)
     except ClusterError:
-        for file in (place.config_file, *place.path.glob(f"{place.database.name}*")):
+        for file in (datadir.config_file, *datadir.path.glob(f"{datadir.database.name}*")):
             file.unlink(missing_ok=True)
         raise
 

@@ -50,9 +50,9 @@ def need_terminal() -> None:
 
 def place_here(call: Call, network: str) -> DataDir:
     """Where the new device lives, or the one with which an interrupted command goes on; StateError if it is taken."""
-    place = DataDir.locate(call.datadir, network)
-    if kept(place, "node", Progress) is None:
-        for taken in (place, *map(place.beside, BESIDE)):
+    datadir = DataDir.locate(call.datadir, network)
+    if kept(datadir, "node", Progress) is None:
+        for taken in (datadir, *map(datadir.beside, BESIDE)):
             if taken.config_file.exists():
                 known = read_config(taken)
                 raise StateError(
@@ -60,29 +60,31 @@ def place_here(call: Call, network: str) -> DataDir:
                     "--datadir names another place for a new device"
                 )
         free_place(call, network)
-    return place
+    return datadir
 
 
 @contextmanager
-def alone(place: DataDir, command: str) -> Iterator[None]:
+def alone(datadir: DataDir, command: str) -> Iterator[None]:
     """Keep any second `start` or `join` of this device out, at once or later: it would write over what this one began.
 
     Raises:
         StateError: one goes on now, or the other of the two was interrupted here.
     """
-    made = [one for one in (place.path, place.root) if not one.exists()]
+    made = [one for one in (datadir.path, datadir.root) if not one.exists()]
     try:
-        for directory in (place.root, place.path):
+        for directory in (datadir.root, datadir.path):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        descriptor = os.open(place.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        descriptor = os.open(datadir.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:
-        raise StateError(f"{place.path}: cannot be made ({(error.strerror or '').lower()})") from None
+        raise StateError(f"{datadir.path}: cannot be made ({(error.strerror or '').lower()})") from None
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            raise StateError(f"{place.path}: `assent start` or `assent join` goes on here already") from None
-        _check_command(place, command)
+            raise StateError(
+                f"{datadir.path}: `assent start` or `assent join` goes on here already"
+            ) from None
+        _check_command(datadir, command)
         yield
     finally:
         os.close(descriptor)
@@ -91,20 +93,20 @@ def alone(place: DataDir, command: str) -> Iterator[None]:
                 directory.rmdir()
 
 
-def _check_command(place: DataDir, command: str) -> None:
-    progress = kept(place, "node", Progress)
-    has_begun = kept(place.beside("coordinator"), "coordinator", Invited) is not None
+def _check_command(datadir: DataDir, command: str) -> None:
+    progress = kept(datadir, "node", Progress)
+    has_begun = kept(datadir.beside("coordinator"), "coordinator", Invited) is not None
     other = "join" if command == "start" else "start"
     if progress is not None and (has_begun if other == "start" else progress.invitation and not has_begun):
         raise StateError(
-            f"{place.path}: `assent {other}` was interrupted here, and goes on when it is given again; "
+            f"{datadir.path}: `assent {other}` was interrupted here, and goes on when it is given again; "
             "--datadir names another place for a new device"
         )
 
 
-def device_name(place: DataDir, proposed: str, most: int = 31) -> str:
+def device_name(datadir: DataDir, proposed: str, most: int = 31) -> str:
     """What the device is called: as it was made, or as its owner says now."""
-    return read_config(place).name if place.seed_file.exists() else asked_name(proposed, most)
+    return read_config(datadir).name if datadir.seed_file.exists() else asked_name(proposed, most)
 
 
 def asked_name(proposed: str, most: int = 31) -> str:
@@ -120,26 +122,26 @@ def asked_name(proposed: str, most: int = 31) -> str:
 
 
 def device_here(
-    call: Call, place: DataDir, role: str, name: str, kdf_memory: int | None, roles: tuple[str, ...] = ()
+    call: Call, datadir: DataDir, role: str, name: str, kdf_memory: int | None, roles: tuple[str, ...] = ()
 ) -> tuple[Device, Progress]:
     """The device with its seed unlocked, made now if it is new."""
-    cost, progress = kdf_cost(kdf_memory), kept(place, role, Progress)
-    if progress is not None and place.seed_file.exists():
-        passphrase, seed = call.open_seed(place)
-        device = Device(place, read_config(place).role, name, seed, passphrase, cost)
+    cost, progress = kdf_cost(kdf_memory), kept(datadir, role, Progress)
+    if progress is not None and datadir.seed_file.exists():
+        passphrase, seed = call.open_seed(datadir)
+        device = Device(datadir, read_config(datadir).role, name, seed, passphrase, cost)
     else:
         if progress is not None and progress.on_paper:
             raise StateError(
-                f"{place.seed_file}: is missing, and its words are on paper: bring it back, or make this device again "
+                f"{datadir.seed_file}: is missing: restore it from its seed phrase, or make this device again "
                 "with `assent recover`; --datadir names another place for a new device"
             )
         passphrase = call.passphrase.read("A passphrase for this device", confirm=True)
         if progress is not None:
-            clear_half_made(place)
-        place.create()
+            clear_half_made(datadir)
+        datadir.create()
         progress = Progress(PROGRESS_VERSION)
-        keep(place, role, progress)  # first, so that what an interruption leaves is known for what it is
-        device = Device(place, role, name, Seed(os.urandom(32)), passphrase, cost)
+        keep(datadir, role, progress)  # first, so that what an interruption leaves is known for what it is
+        device = Device(datadir, role, name, Seed(os.urandom(32)), passphrase, cost)
         device.make(roles=roles)
     return device, progress
 
@@ -149,7 +151,7 @@ def on_paper(call: Call, device: Device, progress: Progress) -> Progress:
     if not progress.on_paper:
         written_down(call, device.name, device.seed)
         progress = replace(progress, on_paper=True)
-        keep(device.place, device.role, progress)
+        keep(device.datadir, device.role, progress)
     return progress
 
 
@@ -162,10 +164,10 @@ def give_address(call: Call, device: Device, made: Made) -> None:
     )
     facts = {
         "wallet": made.wallet,
-        "network": device.place.network,
+        "network": device.datadir.network,
         "name": device.name,
         "address": made.address,
         "backup": str(made.backup),
-        "datadir": str(device.place.path),
+        "datadir": str(device.datadir.path),
     }
     call.output.give(facts, made.address)

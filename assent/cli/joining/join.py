@@ -22,18 +22,18 @@ from assent.cli.joining.commands import (
     on_paper,
     place_here,
 )
-from assent.cli.joining.pairing import Meeting, dialled, look
+from assent.cli.joining.pairing import Pairing, connected, look
 from cluster.errors import ConfigError, UsageError
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
-from cluster.joining.participant import NameTaken, Seat
+from cluster.joining.participant import NameTaken, Participant
 from cluster.joining.plan import Read
 from cluster.joining.planning import TREASURER
 from cluster.process.config import read_config
 from cluster.settings.files import profile_of_text
 from cluster.storage.datadir import DataDir
 from cluster.transport import check_endpoint
-from cluster.transport.pairing import MeetingLine
+from cluster.transport.pairing import PairingConnection
 
 __all__ = ["join"]
 
@@ -91,13 +91,13 @@ def join(call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, inv
 def _invited(call: Call, text: str, socks: str) -> tuple[DataDir, Invitation, Heard | None]:
     """Where this device lives, and who invites it: looked at before anything is asked or made."""
     for network in NETWORKS if call.network is None else (call.network,):
-        place = DataDir.locate(call.datadir, network)
-        progress = kept(place, "node", Progress)
-        if progress is not None and place.seed_file.exists():
+        datadir = DataDir.locate(call.datadir, network)
+        progress = kept(datadir, "node", Progress)
+        if progress is not None and datadir.seed_file.exists():
             text = text or progress.invitation or _asked_for()
-            return place, Invitation.read(text), None
+            return datadir, Invitation.read(text), None
     invitation = Invitation.read(text or _asked_for())
-    with dialled(invitation, socks=socks) as line:
+    with connected(invitation, socks=socks) as line:
         found = look(line, invitation)
     if found.network not in NETWORKS or call.network not in {None, found.network}:
         raise ConfigError(f"the wallet there is on {found.network}")
@@ -117,36 +117,36 @@ def _asked_for() -> str:
 def _agreed(call: Call, device: Device, progress: Progress) -> Read:
     """The plan that all owners agreed to, on this disk; the first device knows that it is."""
     invitation = Invitation.read(progress.invitation)
-    with dialled(invitation, socks=read_config(device.place).socks) as line:
+    with connected(invitation, socks=read_config(device.datadir).socks) as line:
         if progress.accepted and progress.agreed is not None:
-            seat = Seat.again(invitation.meeting, device.me, profile_of_text, progress.agreed)
+            seat = Participant.again(invitation.meeting, device.me, profile_of_text, progress.agreed)
             assert seat.read is not None
             seat.kept = True
             device.moved(invitation.endpoint, seat.read)
-            Meeting(call, device, line, seat, progress).tell()
+            Pairing(call, device, line, seat, progress).tell()
             return seat.read
-        meeting = _seated(call, device, line, progress)
-        read = meeting.agree()
+        pairing = _seated(call, device, line, progress)
+        read = pairing.agree()
         device.moved(invitation.endpoint, read)
-        meeting.tell()
+        pairing.tell()
     return read
 
 
-def _seated(call: Call, device: Device, line: MeetingLine, progress: Progress) -> Meeting:
+def _seated(call: Call, device: Device, line: PairingConnection, progress: Progress) -> Pairing:
     """A place at the table, under another name if a device took this one while the sheet was written."""
     if progress.agreed is None and device.part().name != device.name:
         device.rename(device.name)  # it was interrupted between its two files
     while True:
-        meeting = Meeting.of(call, device, line, progress)
+        pairing = Pairing.of(call, device, line, progress)
         try:
-            meeting.sit()
+            pairing.sit()
         except NameTaken as taken:
             if progress.agreed is not None:
                 raise
             call.output.talk(f"{taken}, and write it on the paper; the 24 words stay good")
             device.rename(asked_name(_free_name(taken.names)))
         else:
-            return meeting
+            return pairing
 
 
 def _free_name(taken: tuple[str, ...]) -> str:

@@ -18,17 +18,17 @@ from assent.cli.joining.screen import owner_agrees
 from cluster.errors import ClusterError, PeerError
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
-from cluster.joining.participant import MeetingOver, Seat, read_heard
+from cluster.joining.participant import PairingOver, Participant, read_heard
 from cluster.joining.plan import Read
-from cluster.joining.planning import Begun
+from cluster.joining.planning import PairingSetup
 from cluster.joining.progress import OFTEN
 from cluster.messages.codec import decode
 from cluster.settings.files import profile_of_text
 from cluster.transport import listening_at
-from cluster.transport.pairing import MeetingLine
+from cluster.transport.pairing import PairingConnection
 from cluster.transport.profile import loopback_of
 
-__all__ = ["Meeting", "dialled", "look", "own_end", "seated"]
+__all__ = ["Pairing", "connected", "look", "own_end", "seated"]
 
 ANSWER_S = 5.0
 OWN_ANSWER_S = 2.0
@@ -39,10 +39,10 @@ TOLD_S = 10.0
 """So long a device says that it has written all down; then it goes on without an answer."""
 
 
-def dialled(invitation: Invitation, endpoint: str = "", socks: str = "") -> MeetingLine:
+def connected(invitation: Invitation, endpoint: str = "", socks: str = "") -> PairingConnection:
     """A line to the first device, by another address than the invitation's if one is given."""
     key = invitation.line_key.public
-    return MeetingLine(endpoint or invitation.endpoint, key, os.urandom(32), socks)
+    return PairingConnection(endpoint or invitation.endpoint, key, os.urandom(32), socks)
 
 
 def own_end(invited: Invited) -> str:
@@ -53,13 +53,13 @@ def own_end(invited: Invited) -> str:
 def seated(invited: Invited) -> tuple[str, ...]:
     """Who sits at the first device's own table now; nobody where `assent start` does not run."""
     try:
-        with dialled(Invitation.read(invited.invitation), own_end(invited)) as line:
+        with connected(Invitation.read(invited.invitation), own_end(invited)) as line:
             return decode(line.ask(b"", OWN_ANSWER_S), Heard).names
     except (ClusterError, ValueError):
         return ()
 
 
-def look(line: MeetingLine, invitation: Invitation) -> Heard:
+def look(line: PairingConnection, invitation: Invitation) -> Heard:
     """Who is there, before anything is made; PeerError or Refused in one line."""
     try:
         return read_heard(line.ask(b"", ANSWER_S))
@@ -73,13 +73,13 @@ def look(line: MeetingLine, invitation: Invitation) -> Heard:
 
 
 @dataclass(slots=True)
-class Meeting:
+class Pairing:
     """A device at the table."""
 
     call: Call
     device: Device
-    line: MeetingLine
-    seat: Seat
+    line: PairingConnection
+    seat: Participant
     progress: Progress
     watch: Callable[[], None] = lambda: None
     """Raises when the table, which is this device's own, has ended."""
@@ -90,23 +90,23 @@ class Meeting:
         cls,
         call: Call,
         device: Device,
-        line: MeetingLine,
+        line: PairingConnection,
         progress: Progress,
         watch: Callable[[], None] = lambda: None,
-        begun: Begun | None = None,
-    ) -> Meeting:
+        begun: PairingSetup | None = None,
+    ) -> Pairing:
         """Take a seat, or the one that an interruption left."""
-        meeting = Invitation.read(progress.invitation).meeting
+        pairing = Invitation.read(progress.invitation).meeting
         if progress.agreed is not None:
-            seat = Seat.again(meeting, device.me, profile_of_text, progress.agreed)
+            seat = Participant.again(pairing, device.me, profile_of_text, progress.agreed)
         else:
-            seat = Seat(meeting, device.me, profile_of_text, os.urandom(32), begun=begun)
+            seat = Participant(pairing, device.me, profile_of_text, os.urandom(32), begun=begun)
         return cls(call, device, line, seat, progress, watch)
 
     def sit(self) -> None:
         """Take the place; PeerError or Refused when it cannot be had."""
         with self._forgetting_what_is_over():
-            self.seat.hear(self.line.ask(self.seat.say(), ANSWER_S))
+            self.seat.receive(self.line.ask(self.seat.send(), ANSWER_S))
 
     def agree(self) -> Read:
         """Wait for the others, compare, and wait for their yes; the plan that all agreed to is then on this disk.
@@ -131,7 +131,7 @@ class Meeting:
         """The same command then begins anew; but what all agreed to and stands on this disk no table can end."""
         try:
             yield
-        except MeetingOver as over:
+        except PairingOver as over:
             if not self.progress.accepted:
                 self._keep(
                     agreed=None, invitation="" if over.code == "words-differ" else self.progress.invitation
@@ -141,7 +141,7 @@ class Meeting:
     def tell(self) -> None:
         """Let the first device know that this one has written all down; it may have gone on already."""
         with suppress(ClusterError):
-            self.line.ask(self.seat.say(), TOLD_S)
+            self.line.ask(self.seat.send(), TOLD_S)
 
     def await_others(self) -> None:
         """At the first device: until all have written it down, since the table's place is then the coordinator's."""
@@ -182,12 +182,12 @@ class Meeting:
         self.seat.refuses = True
         try:
             self._exchange()
-        except MeetingOver as over:
+        except PairingOver as over:
             if over.code != "words-differ":
                 raise  # another device began anew meanwhile: nobody stands between
         except ClusterError:
             pass
-        raise MeetingOver(
+        raise PairingOver(
             "not agreed: no wallet was made, and nothing can be lost. If the words differed, somebody may stand "
             "between the devices: say no on the others too, and begin anew with `assent start`",
             "words-differ",
@@ -207,7 +207,7 @@ class Meeting:
     def _exchange(self) -> None:
         """Say all and hear all; a line that is down for a while costs nothing."""
         try:
-            answer = self.line.ask(self.seat.say(), ANSWER_S)
+            answer = self.line.ask(self.seat.send(), ANSWER_S)
         except PeerError:
             self.watch()
             if not self.silent:
@@ -217,8 +217,8 @@ class Meeting:
             self.silent = True
             return
         self.silent = False
-        self.seat.hear(answer)
+        self.seat.receive(answer)
 
     def _keep(self, **changes: object) -> None:
         self.progress = replace(self.progress, **changes)
-        keep(self.device.place, self.device.role, self.progress)
+        keep(self.device.datadir, self.device.role, self.progress)

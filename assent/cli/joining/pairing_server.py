@@ -21,7 +21,7 @@ from assent.cli.call import Call, common
 from assent.cli.device_run import is_ready
 from cluster.errors import StateError
 from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import Table, Wanted
+from cluster.joining.pairing_server import PairingServer, Wanted
 from cluster.joining.plan import Plan
 from cluster.joining.planning import make_plan
 from cluster.process.config import BESIDE, read_config
@@ -32,21 +32,21 @@ from cluster.roster.public_part import PublicPart, read_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file
 from cluster.transport import listening_at
-from cluster.transport.pairing import MeetingDoor
+from cluster.transport.pairing import PairingListener
 
-__all__ = ["table_process", "wait_for_devices"]
+__all__ = ["pairing_server_process", "wait_for_devices"]
 
 LINGER_S = 2.0
 """So long the others can still hear how it ended."""
 
 
 @contextmanager
-def table_process(place: DataDir) -> Iterator[Callable[[], None]]:
+def pairing_server_process(datadir: DataDir) -> Iterator[Callable[[], None]]:
     """The table of this first device, while the block runs; it ends with this process, however that ends.
 
     Gives what raises StateError when it has ended before.
     """
-    words = [*program(), "wait-for-devices", "--datadir", str(place.root), "--network", place.network]
+    words = [*program(), "wait-for-devices", "--datadir", str(datadir.root), "--network", datadir.network]
     with subprocess.Popen([*words, "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdin is not None
         try:
@@ -67,7 +67,7 @@ def _check(process: subprocess.Popen[bytes]) -> None:
 def wait_for_devices(call: Call) -> None:
     """Wait for the other devices (started by `assent start`; ends when stdin does)."""
     conceal_process()
-    node = call.place()
+    node = call.locate()
     shut_out(node.path)  # where the system can: its seed is sealed, and here nobody knows the passphrase
     place = node.beside("coordinator")
     invited = kept(place, "coordinator", Invited)
@@ -78,10 +78,10 @@ def wait_for_devices(call: Call) -> None:
 
     one_at_a_time = Lock()
 
-    def hear(message: bytes) -> bytes:
+    def receive(message: bytes) -> bytes:
         nonlocal invited
         with one_at_a_time:
-            answer = table.hear(message, time.time_ns() // 1_000_000)
+            answer = table.receive(message, time.time_ns() // 1_000_000)
             if invited is not None and table.to_keep != invited.kept:
                 invited = replace(invited, kept=table.to_keep)
                 keep(place, "coordinator", invited)  # before anybody hears of it
@@ -89,35 +89,37 @@ def wait_for_devices(call: Call) -> None:
 
     where = invited.bind or listening_at(invitation.endpoint)
     with (
-        _phones(place, invitation, hear),
-        MeetingDoor(where, invitation.line_key.secret, invitation.endpoint) as door,
+        _phones(place, invitation, receive),
+        PairingListener(where, invitation.line_key.secret, invitation.endpoint) as gateway,
     ):
         call.output.give({"ready": True}, "ready")
         while not _is_told_to_end():
-            door.answer(hear, 200)
+            gateway.answer(receive, 200)
         end = time.monotonic() + (0 if table.is_done else LINGER_S)
         while time.monotonic() < end:
-            door.answer(hear, 100)
+            gateway.answer(receive, 100)
 
 
 def _phones(
-    place: DataDir, invitation: Invitation, hear: Callable[[bytes], bytes]
+    datadir: DataDir, invitation: Invitation, receive: Callable[[bytes], bytes]
 ) -> AbstractContextManager[object]:
     """The table's other side, where `assent start --phone` wants one."""
-    config = read_config(place).door
+    config = read_config(datadir).door
     if config is None:
         return nullcontext()
-    from assent._device.gateway import door_place
-    from cluster.gateway.pairing import TableTalk
+    from assent._device.gateway import gateway_address
+    from cluster.gateway.pairing import PairingEndpoint
 
-    return door_place(config, place.network).open({"/table": TableTalk(invitation.secret, hear)})
+    return gateway_address(config, datadir.network).open(
+        {"/table": PairingEndpoint(invitation.secret, receive)}
+    )
 
 
 def _is_told_to_end() -> bool:
     return bool(select.select([sys.stdin], [], [], 0)[0]) and not os.read(sys.stdin.fileno(), 1)
 
 
-def _table(node: DataDir, invited: Invited, invitation: Invitation) -> Table:
+def _table(node: DataDir, invited: Invited, invitation: Invitation) -> PairingServer:
     beside = tuple(read_public_part(read_file(public_file(node.beside(role)))) for role in BESIDE)
     wanted = Wanted(invited.host, beside, invited.nodes, invited.people, invited.ends_at_ms)
     wish = invited.wish
@@ -128,5 +130,5 @@ def _table(node: DataDir, invited: Invited, invitation: Invitation) -> Table:
         return make_plan(wish, parts, beside, commitments, ready, **ids)
 
     if invited.kept is not None:
-        return Table.again(invitation.meeting, wanted, make, invited.kept)
-    return Table(invitation.meeting, wanted, make)
+        return PairingServer.again(invitation.meeting, wanted, make, invited.kept)
+    return PairingServer(invitation.meeting, wanted, make)

@@ -14,18 +14,18 @@ from assent._device.page_files import page_folder
 from cluster.errors import UsageError
 from cluster.process.gateway_config import (
     TRYING,
-    DoorConfig,
+    GatewayConfig,
     check_page,
     check_where,
     host_of,
     loopback_address,
 )
 
-__all__ = ["PhoneWish", "phone_options"]
+__all__ = ["PhoneOptions", "phone_options"]
 
 
 @dataclass(frozen=True, slots=True)
-class PhoneWish:
+class PhoneOptions:
     """Whether phones join too, where their page is, and how they reach this device."""
 
     wanted: bool = False
@@ -34,7 +34,7 @@ class PhoneWish:
     certificate: Path | None = None
     key: Path | None = None
 
-    def config(self, network: str) -> DoorConfig | None:
+    def config(self, network: str) -> GatewayConfig | None:
         """The door that is meant; None: there is to be none. A page that nobody named is asked for where it must be."""
         named = (self.page, self.door, self.certificate, self.key)
         if not self.wanted:
@@ -50,14 +50,14 @@ class PhoneWish:
             page = click.prompt(
                 "Where is the page for phones (https://wallet.example/; `assent phone publish`)", err=True
             )
-        where = check_where(self.door or DoorConfig().where)
-        listen = DoorConfig().listen  # behind what has the certificate
+        where = check_where(self.door or GatewayConfig().where)
+        listen = GatewayConfig().listen  # behind what has the certificate
         port = where.rpartition(":")[2]
         if loopback := loopback_address(host_of(where)):
             listen = f"{loopback}:{port}"
         elif self.certificate is not None:
             listen = f"0.0.0.0:{port}"
-        found = DoorConfig(
+        found = GatewayConfig(
             listen=listen,
             address=where,
             certificate=None if self.certificate is None else self.certificate.absolute(),
@@ -70,7 +70,7 @@ class PhoneWish:
 
 
 def phone_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options about phones, as one `PhoneWish` under `phones`."""
+    """Give a command the options about phones, as one `PhoneOptions` under `phones`."""
 
     @click.option("--phone", is_flag=True, help="Let phones join too, by a page that they open.")
     @click.option(
@@ -80,7 +80,7 @@ def phone_options(command: Callable[..., None]) -> Callable[..., None]:
         "--door",
         default="",
         metavar="HOST:PORT",
-        help=f"How phones reach this device (default: {DoorConfig().where}, from this machine alone).",
+        help=f"How phones reach this device (default: {GatewayConfig().where}, from this machine alone).",
     )
     @click.option(
         "--certificate",
@@ -93,11 +93,11 @@ def phone_options(command: Callable[..., None]) -> Callable[..., None]:
         *arguments: object,
         phone: bool,
         page: str,
-        door: str,
+        gateway: str,
         certificate: Path | None,
         key: Path | None,
         **options: Any,
     ) -> None:
-        command(*arguments, phones=PhoneWish(phone, page, door, certificate, key), **options)
+        command(*arguments, phones=PhoneOptions(phone, page, gateway, certificate, key), **options)
 
     return wrapped

@@ -12,7 +12,7 @@ import click
 
 from assent.cli.call import Call
 from cluster.errors import one_line
-from cluster.joining.participant import Seat
+from cluster.joining.participant import Participant
 from cluster.joining.plan import ONE_OWNER, Read
 from cluster.joining.summary import are_words, policies_in_words, strange_policies
 
@@ -49,23 +49,23 @@ def plan_lines(read: Read, strange: Container[str] = ()) -> list[str]:
     return lines
 
 
-def owner_agrees(call: Call, seat: Seat, ready: Mapping[str, str]) -> bool:
+def owner_agrees(call: Call, seat: Participant, ready: Mapping[str, str]) -> bool:
     """Show all of it and ask for the words that other screens show; whether they were the right ones."""
     assert seat.read is not None
     assert seat.words is not None
-    say = call.output.talk
+    send = call.output.talk
     strange = strange_policies(seat.read, ready)
     for name, text in strange.items():
-        say(f"\n{name}'s policy is none of the ready ones of this program. All of it:\n")
-        say("\n".join(f"{MARK}{one_line(line)}" for line in text.splitlines()))
+        send(f"\n{name}'s policy is none of the ready ones of this program. All of it:\n")
+        send("\n".join(f"{MARK}{one_line(line)}" for line in text.splitlines()))
         if not click.confirm(f"\nIs this what you agreed on for {name}?", default=False, err=True):
             return False
-    say("\n" + "\n".join(plan_lines(seat.read, strange)) + "\n")
-    say(f"    {' '.join(seat.words.common):{COLUMN}}on every screen")
-    say(f"    {' '.join(seat.own):{COLUMN}}only on this one\n")
+    send("\n" + "\n".join(plan_lines(seat.read, strange)) + "\n")
+    send(f"    {' '.join(seat.words.common):{COLUMN}}on every screen")
+    send(f"    {' '.join(seat.own):{COLUMN}}only on this one\n")
     if len(seat.asked) < min(2, len(seat.read.seats) - 1):
         # One evil device could say so to be the only one that is looked at: who types the words must have been asked.
-        say(f"If any of the {len(seat.read.seats)} devices is not your own, type no.")
+        send(f"If any of the {len(seat.read.seats)} devices is not your own, type no.")
     return all(_typed(call, name, words) for name, words in seat.asked)
 
 

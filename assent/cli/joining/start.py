@@ -24,15 +24,15 @@ from assent.cli.joining.commands import (
     on_paper,
     place_here,
 )
-from assent.cli.joining.pairing import Meeting, dialled, own_end
-from assent.cli.joining.pairing_server import table_process
-from assent.cli.joining.phone_options import PhoneWish, phone_options
+from assent.cli.joining.pairing import Pairing, connected, own_end
+from assent.cli.joining.pairing_server import pairing_server_process
+from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from cluster.errors import ConfigError, UsageError
 from cluster.joining.invitation import SECRET_BYTES, Invitation
 from cluster.joining.messages import MAX_DEVICES
-from cluster.joining.participant import Seat
+from cluster.joining.participant import Participant
 from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, Read
-from cluster.joining.planning import COMPANY, LEAST_TREASURERS, SET_UPS, Begun
+from cluster.joining.planning import COMPANY, LEAST_TREASURERS, SET_UPS, PairingSetup
 from cluster.process.config import BESIDE, read_config
 from cluster.process.gateway_config import host_of
 from cluster.roster.roster import NAME
@@ -108,7 +108,7 @@ def start(
     listen: str,
     bind: str,
     offline: tuple[str, ...],
-    phones: PhoneWish,
+    phones: PhoneOptions,
     kdf_memory: int | None,
 ) -> None:
     """Begin a wallet on this device, and invite the others (`assent join`).
@@ -120,7 +120,7 @@ def start(
     need_terminal()
     wish = _Wish(set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline)
     _check(network, wish)
-    door = phones.config(network)
+    gateway = phones.config(network)
     place = place_here(call, network)
     click.get_current_context().with_resource(alone(place, "start"))
     name = device_name(place, "home", MOST_NAME)
@@ -134,12 +134,12 @@ def start(
         table.create()
     keep(table, "coordinator", invited)
     progress = on_paper(call, device, progress)
-    door = door or (read_config(table).door if table.config_file.exists() else None)
+    gateway = gateway or (read_config(table).door if table.config_file.exists() else None)
     _make_others(
         device, Invitation.read(invited.invitation), invited.bind, is_agreed=progress.agreed is not None
     )
-    if door is not None:
-        device.let_phones_in(door)
+    if gateway is not None:
+        device.let_phones_in(gateway)
     _to_the_address(call, device, invited, progress)
 
 
@@ -147,7 +147,7 @@ def _to_the_address(call: Call, device: Device, invited: Invited, progress: Prog
     """The meeting, as far as it is not over, and then the key."""
     if invited.all_know:
         assert progress.agreed is not None
-        read = Seat.again(b"", device.me, profile_of_text, progress.agreed).read
+        read = Participant.again(b"", device.me, profile_of_text, progress.agreed).read
         assert read is not None
     else:
         read = _met(call, device, invited, progress)
@@ -155,7 +155,7 @@ def _to_the_address(call: Call, device: Device, invited: Invited, progress: Prog
         device.moved(own_end(invited), read, "client")  # not out into the world and back
     made = finished(call, device, read, proposes=True)
     give_address(call, device, made)
-    forget(device.place, "node")
+    forget(device.datadir, "node")
     forget(device.place_of("coordinator"), "coordinator")
 
 
@@ -260,28 +260,28 @@ def _in_step(invited: Invited, progress: Progress, device: Device) -> tuple[Invi
 def _met(call: Call, device: Device, invited: Invited, progress: Progress) -> Read:
     """The plan that all owners agreed to, once every device has it."""
     invitation = Invitation.read(invited.invitation)
-    begun = Begun(
+    begun = PairingSetup(
         invited.wish, invited.nodes, invited.people, tuple(map(device.part, BESIDE)), ready_profiles()
     )
-    with table_process(device.place) as watch, dialled(invitation, own_end(invited)) as line:
-        meeting = Meeting.of(call, device, line, progress, watch, begun)
-        meeting.sit()
-        _invite(call, device.place, invited)
-        read = meeting.agree()
-        meeting.await_others()
+    with pairing_server_process(device.datadir) as watch, connected(invitation, own_end(invited)) as line:
+        pairing = Pairing.of(call, device, line, progress, watch, begun)
+        pairing.sit()
+        _invite(call, device.datadir, invited)
+        read = pairing.agree()
+        pairing.await_others()
     return read
 
 
-def _invite(call: Call, place: DataDir, invited: Invited) -> None:
+def _invite(call: Call, datadir: DataDir, invited: Invited) -> None:
     others = "each other device" if invited.nodes + invited.people > 2 else "the other device"
     call.output.talk(f"\nOn {others}, within 24 hours:\n\n    assent join {invited.invitation}\n")
     call.output.talk(qr_text(f"assent:{invited.invitation}"))
-    door = read_config(place.beside("coordinator")).door
-    if door is not None:
-        link = link_of(door, Invitation.read(invited.invitation))
+    gateway = read_config(datadir.beside("coordinator")).door
+    if gateway is not None:
+        link = link_of(gateway, Invitation.read(invited.invitation))
         call.output.talk(f"A phone joins by this link instead, with its camera or typed:\n\n    {link}\n")
         call.output.talk(qr_text(link))
-        if is_loopback(host_of(door.where)):
+        if is_loopback(host_of(gateway.where)):
             call.output.talk("It is of this machine alone. --door HOST:PORT names one that phones reach.\n")
     if invited.offline:
         call.output.talk(

@@ -16,7 +16,7 @@ from assent._client.lightning.refund import refunded
 from assent._client.lightning.status import provider_says, refresh_reports, what_next
 from assent._client.records import wallet_of
 from assent._client.session import as_client
-from assent._client.state import Known, Purse, known_wallet, purse
+from assent._client.state import Known, SyncedWallet, known_wallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice import invoice_of
@@ -55,7 +55,7 @@ def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
 
     Any wallet that watches can then make the PSBT; `assent sign FILE --swap ID` adds the proof.
     """
-    with _purse(call, wallet) as found:
+    with _synced_wallet(call, wallet) as found:
         _give(found, offer_for(found, invoice_of(text, found.known.wallet.public.network), provider))
 
 
@@ -64,14 +64,14 @@ def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
 @_wallet
 def listed(call: Call, *, wallet: str) -> None:
     """List the swaps of a wallet, the newest last."""
-    with _purse(call, wallet) as found:
+    with _synced_wallet(call, wallet) as found:
         known = every_swap(found)
         refresh_reports(found, known)
         lines = [line for one in known for line in _list_entry(found, one)]
         call.output.give({"swaps": [facts_of(found, one) for one in known]}, "\n".join(lines) or "no swaps")
 
 
-def _list_entry(found: Purse, one: Offered) -> Iterator[str]:
+def _list_entry(found: SyncedWallet, one: Offered) -> Iterator[str]:
     swaps = found.swaps
     yield f"{one.id}  {state_of(found, one):8}  {sats(one.sats)} for node:{one.swap.invoice.payee.hex()}" + (
         f"  (coins can come back from block {one.swap.timeout:_} on)" if swaps.locked(one) else ""
@@ -89,7 +89,7 @@ def _list_entry(found: Purse, one: Offered) -> Iterator[str]:
 @_id
 def show(call: Call, *, wallet: str, name: str) -> None:
     """Show one swap, with its receipt once it is paid."""
-    with _purse(call, wallet) as found:
+    with _synced_wallet(call, wallet) as found:
         one = found.followed(found.swaps.named(name))
         refresh_reports(found, [one])
         _give(found, one)
@@ -102,9 +102,9 @@ def show(call: Call, *, wallet: str, name: str) -> None:
 @click.argument("tx")
 def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
     """Find the preimage in the provider's claim (TX: hex, or a file), and keep it as the receipt."""
-    with _purse(call, wallet) as found:
+    with _synced_wallet(call, wallet) as found:
         one = found.swaps.named(name)
-        if not found.swaps.hear_claim(one, _transaction(tx)):
+        if not found.swaps.receive_claim(one, _transaction(tx)):
             raise UsageError(
                 f"this transaction does not show the preimage of swap {one.id}: is it another's claim?"
             )
@@ -132,7 +132,7 @@ def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee:
     wait_s, given = duration_s(wait, "--wait"), [_transaction(one) for one in lockups]
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with purse(call, client.party.place, known, client.party) as found:
+        with synced_wallet(call, client.party.datadir, known, client.party) as found:
             one = found.followed(found.swaps.named(name))
             locked, height = _locked(found, one, given), one.swap.timeout
             if found.source is not None and found.book.height < height:
@@ -148,7 +148,7 @@ def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee:
     call.output.give({**facts, "transaction": back.tx.hex()}, back.tx.hex())
 
 
-def _locked(found: Purse, one: Offered, given: list[Seen]) -> dict[OutPoint, int]:
+def _locked(found: SyncedWallet, one: Offered, given: list[Seen]) -> dict[OutPoint, int]:
     if not all(locked_by(seen, one) for seen in given):
         raise UsageError(f"--lockup: this transaction locks nothing in swap {one.id}")
     spent = found.swaps.spent(one)
@@ -171,13 +171,13 @@ def _locked(found: Purse, one: Offered, given: list[Seen]) -> dict[OutPoint, int
 
 
 @contextmanager
-def _purse(call: Call, wallet: str) -> Iterator[Purse]:
-    place = call.place("client")
-    with purse(call, place, known_wallet(place, wallet)) as found:
+def _synced_wallet(call: Call, wallet: str) -> Iterator[SyncedWallet]:
+    datadir = call.locate("client")
+    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
         yield found
 
 
-def _give(found: Purse, one: Offered) -> None:
+def _give(found: SyncedWallet, one: Offered) -> None:
     found.call.output.give(facts_of(found, one), "\n".join(lines_of(found, one)))
 
 

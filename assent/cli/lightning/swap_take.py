@@ -8,14 +8,14 @@ from collections import Counter
 import click
 
 from assent._client.records import wallet_of
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent._client.state import Known
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from cluster.devices.swap_search import SwapSearch
 from cluster.errors import PeerError
 from cluster.process.device_connection import now
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.swaps import Swaps
 from cluster.wallets.wallet import Wallet
 
@@ -35,7 +35,7 @@ def take(call: Call, *, wallet: str, wait: str) -> None:
         search = _searched(client, known, wait_s)
         # Of two invoices with one output the first is kept: let that be the one that more nodes tell.
         told = Counter(terms for page in search.told.values() for terms in dict.fromkeys(reversed(page)))
-        with Book.opened(client.party.place, known) as book:
+        with WalletDb.opened(client.party.datadir, known) as book:
             taken = Swaps(book).take(terms for terms, _ in told.most_common())
     silent = sorted(map(roster.name_of, search.waiting))
     if len(silent) == len(search.told) and not told:
@@ -48,9 +48,9 @@ def take(call: Call, *, wallet: str, wait: str) -> None:
     )
 
 
-def _searched(client: ClientCall, wallet: Wallet, wait_s: float) -> SwapSearch:
+def _searched(client: ClientSession, wallet: Wallet, wait_s: float) -> SwapSearch:
     with client.line() as line:
         search, step = line.client.look_for_swaps(wallet, now(), os.urandom(32))
-        line.say(step)
+        line.send(step)
         line.wait(lambda: not search.waiting, wait_s)
     return search

@@ -10,7 +10,7 @@ from pathlib import Path
 from chain.connection import place_of
 from cluster.errors import UsageError
 from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.walletdb.backend_config import ChainPlace, CorePlace, ElectrumPlace, NodePlace, read_chain
+from cluster.walletdb.backend_config import ChainPlace, CoreBackend, ElectrumBackend, NodeBackend, read_chain
 from policy.profile.tree import Fields, ProfileError
 from taproot import Network
 
@@ -37,10 +37,13 @@ def backends_of(urls: Sequence[str], network: Network, given: Credentials) -> tu
     if given.cookie_file and given.password_file:
         raise UsageError("give --cookie-file or --password-file, not both")
     if (given.cookie_file or given.password_file) and not any(
-        isinstance(place, CorePlace) for place in places
+        isinstance(place, CoreBackend) for place in places
     ):
         raise UsageError("--cookie-file and --password-file are for Bitcoin Core's RPC: give an http:// URL")
-    if given.certificate and sum(isinstance(place, ElectrumPlace) and place.secure for place in places) != 1:
+    if (
+        given.certificate
+        and sum(isinstance(place, ElectrumBackend) and place.secure for place in places) != 1
+    ):
         raise UsageError("--certificate is for one Electrum server: give one ssl:// URL")
     return tuple(dict.fromkeys(places))
 
@@ -56,7 +59,7 @@ def _backend(url: str, network: Network, given: Credentials) -> ChainPlace:
         # By the reader of config.yaml, so that both accept the same.
         tree = parse_settings(json.dumps({"chain": _setting(url, network, given)}, ensure_ascii=False), "URL")
         [place] = read_chain(Fields(tree, ("chain",)).need("chain", ""))
-        if isinstance(place, NodePlace):
+        if isinstance(place, NodeBackend):
             place_of(place.where, network)
     except ProfileError as wrong:
         raise UsageError(f"{url[:100]}: {wrong.text if '://' in url else _FORMS}") from None

@@ -8,7 +8,7 @@ from datetime import datetime
 import click
 
 from assent._client.broadcast import send_signed
-from assent._client.state import Purse, known_wallet, purse
+from assent._client.state import SyncedWallet, known_wallet, synced_wallet
 from assent.cli.call import Call, common
 from cluster.errors import one_line
 from cluster.walletdb.database import Moved
@@ -17,7 +17,7 @@ from policy.profile.wording import remaining, sats
 __all__ = ["as_of", "balance", "coins", "history"]
 
 
-def as_of(found: Purse) -> tuple[dict[str, object], str]:
+def as_of(found: SyncedWallet) -> tuple[dict[str, object], str]:
     """How new this is, for scripts and in words."""
     height = found.book.height
     facts: dict[str, object] = {
@@ -37,8 +37,8 @@ def as_of(found: Purse) -> tuple[dict[str, object], str]:
 @click.option("--wallet", default="", help="The wallet (only needed if there are several).")
 def balance(call: Call, *, wallet: str) -> None:
     """Show what a wallet holds."""
-    place = call.place("client")
-    with purse(call, place, known_wallet(place, wallet)) as found:
+    datadir = call.locate("client")
+    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
         ready, waits = found.book.totals()
         age, words = as_of(found)
         call.output.talk(words)
@@ -52,8 +52,8 @@ def balance(call: Call, *, wallet: str) -> None:
 @click.option("--wallet", default="", help="The wallet (only needed if there are several).")
 def coins(call: Call, *, wallet: str) -> None:
     """List the coins of a wallet."""
-    place = call.place("client")
-    with purse(call, place, known_wallet(place, wallet)) as found:
+    datadir = call.locate("client")
+    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
         promised, public = found.payments.promised(), found.known.wallet.public
         names, frozen = found.labels.of("addr") | found.labels.of("output"), found.labels.frozen()
         age, words = as_of(found)
@@ -86,8 +86,8 @@ def coins(call: Call, *, wallet: str) -> None:
 @click.option("--wallet", default="", help="The wallet (only needed if there are several).")
 def history(call: Call, *, wallet: str) -> None:
     """List what came and went, the newest last; a payment that is signed and was not sent is sent now."""
-    place = call.place("client")
-    with purse(call, place, known_wallet(place, wallet)) as found:
+    datadir = call.locate("client")
+    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
         age, words = as_of(found)
         call.output.talk(words)
         send_signed(found)

@@ -100,10 +100,10 @@ def use(
 
 
 def _place(call: Call, node: bool) -> DataDir:
-    place = call.place() if node else call.place("client")
-    if node and (role := read_config(place).role) != "node":
-        raise UsageError(f"--node: {place.path} is a {role}'s data directory")
-    return place
+    datadir = call.locate() if node else call.locate("client")
+    if node and (role := read_config(datadir).role) != "node":
+        raise UsageError(f"--node: {datadir.path} is a {role}'s data directory")
+    return datadir
 
 
 def _proxy(text: str) -> str:
@@ -118,12 +118,12 @@ def _proxy(text: str) -> str:
     return text
 
 
-def _tested(call: Call, place: DataDir, config: Config) -> tuple[dict[str, object], str]:
+def _tested(call: Call, datadir: DataDir, config: Config) -> tuple[dict[str, object], str]:
     """Sync the headers; return the result as JSON fields and as text. ChainError if the backend does not work."""
     began, reporter = time.monotonic(), SyncProgress(call.output.talk)
     try:
         with closing(
-            reach(place.headers_file, config.network, config.chain, config.socks, reporter)
+            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
         ) as source:
             tip, rate, where, warnings = source.follow(), source.rate(), source.where, source.warnings()
     except ChainFault as fault:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 
 from assent._client.payment import understood
-from assent._client.session import ClientCall
-from assent._client.state import Purse
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
 from assent._client.verdicts import decided
 from cluster.devices.trial import Trial
 from cluster.errors import AuthenticationError, PeerError
 from cluster.messages.kinds import Decision, TrialSaid
-from cluster.process.device_connection import ClientLine, now
+from cluster.process.device_connection import ClientConnection, now
 from policy.profile.spend_words import describe
 from policy.profile.wording import sats
 from taproot.choose import Draft
@@ -24,7 +24,7 @@ _PATIENCE_S = 3.0
 _NOT_TOLD = "not told (it is away, of an older release, or does not say)"
 
 
-def show(client: ClientCall, found: Purse, draft: Draft, leaf: str) -> None:
+def show(client: ClientSession, found: SyncedWallet, draft: Draft, leaf: str) -> None:
     """Ask what nodes would say, and say it; nothing is kept of it anywhere."""
     subject, talk = understood(client, found, found.proven(draft), leaf), client.call.output.talk
     for row in describe(subject.spend):
@@ -33,7 +33,7 @@ def show(client: ClientCall, found: Purse, draft: Draft, leaf: str) -> None:
     try:
         with client.line() as line:
             trial, step = line.client.try_out(subject, now(), os.urandom(32))
-            line.say(step)
+            line.send(step)
             line.wait(lambda: _is_over(line, trial), _PATIENCE_S)
     except (AuthenticationError, PeerError) as fault:
         trouble = str(fault)
@@ -57,7 +57,7 @@ def show(client: ClientCall, found: Purse, draft: Draft, leaf: str) -> None:
     )
 
 
-def _is_over(line: ClientLine, trial: Trial) -> bool:
+def _is_over(line: ClientConnection, trial: Trial) -> bool:
     """Every node has answered, or every one that the coordinator says is there."""
     known = line.client.cluster.nodes
     there = {node for node in trial.nodes if node not in known or known[node].reach == "online"}

@@ -14,7 +14,7 @@ from assent.cli.call import Call, common
 from cluster.errors import StateError, UsageError
 from cluster.settings.brought import read_brought
 from cluster.storage.files import write_private
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.wallets.backup import qr_text
 
@@ -32,10 +32,10 @@ _MAX_BYTES = 64 * 1024 * 1024
 @click.option("--qr", is_flag=True, help="Draw it as a QR code too.")
 def receive(call: Call, *, wallet: str, name: str, qr: bool) -> None:
     """Show a new address to be paid at."""
-    place = call.place("client")
-    shown, index = client_address(place, wallet, new=True, index=None)
+    datadir = call.locate("client")
+    shown, index = client_address(datadir, wallet, new=True, index=None)
     if name:
-        with Book.opened(place, known_wallet(place, wallet).wallet) as book:
+        with WalletDb.opened(datadir, known_wallet(datadir, wallet).wallet) as book:
             Labels(book).put("addr", shown, name)
     if qr:
         call.output.talk(qr_text(f"bitcoin:{shown}"))
@@ -56,10 +56,10 @@ def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None)
     kind = "output" if _COIN.fullmatch(what) else "tx" if _TXID.fullmatch(what) else "addr"
     if frozen is not None and kind != "output":
         raise UsageError("--freeze and --thaw are for a coin, TXID:INDEX")
-    place = call.place("client")
+    datadir = call.locate("client")
     if kind == "addr":
-        script_of(what, place.network, "what to name")
-    with Book.opened(place, known_wallet(place, wallet).wallet) as book:
+        script_of(what, datadir.network, "what to name")
+    with WalletDb.opened(datadir, known_wallet(datadir, wallet).wallet) as book:
         Labels(book).put(kind, what, name, spendable=None if frozen is None else not frozen)
     call.output.give({"type": kind, "ref": what, "label": name}, f"{what}: {name or 'no name'}")
 
@@ -73,8 +73,8 @@ def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None)
 @click.option("--out", type=click.Path(path_type=Path), help="Write them here instead of printing them.")
 def labels(call: Call, *, wallet: str, take: Path | None, out: Path | None) -> None:
     """Show all labels, in the form that wallet programs share (BIP 329); keep the file with the backup."""
-    place = call.place("client")
-    with Book.opened(place, known_wallet(place, wallet).wallet) as book:
+    datadir = call.locate("client")
+    with WalletDb.opened(datadir, known_wallet(datadir, wallet).wallet) as book:
         found = Labels(book)
         if take is not None:
             try:

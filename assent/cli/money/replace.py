@@ -11,15 +11,15 @@ from assent._client.coin_selection import enough
 from assent._client.fees import parse_rate, rate_of, terms_of
 from assent._client.payment import begin, settle
 from assent._client.records import wallet_of
-from assent._client.session import ClientCall, as_client
-from assent._client.state import Known, Purse, purse
+from assent._client.session import ClientSession, as_client
+from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from chain.source import Seen
 from cluster.errors import UsageError
 from cluster.walletdb.database import Moved
-from cluster.walletdb.payment_key import Intention, Purpose
-from cluster.walletdb.payments import Begun
+from cluster.walletdb.payment_key import PaymentKey, Purpose
+from cluster.walletdb.payments import PendingPayment
 from policy.profile.wording import shown
 from taproot import Coin, Payment
 from taproot.choose import Draft, Terms, send_all, spend_with
@@ -41,7 +41,7 @@ class _Waiting:
     vsize: int
 
 
-def _waiting(found: Purse, named: str) -> _Waiting:
+def _waiting(found: SyncedWallet, named: str) -> _Waiting:
     """The transaction that is meant, or the newest."""
     open_ones = [one for one in found.book.history() if not one.height and one.fee_sats is not None]
     fitting = [one for one in open_ones if one.txid[::-1].hex().startswith(named.lower())]
@@ -51,7 +51,7 @@ def _waiting(found: Purse, named: str) -> _Waiting:
     return _read(found, fitting[-1])
 
 
-def _read(found: Purse, moved: Moved) -> _Waiting:
+def _read(found: SyncedWallet, moved: Moved) -> _Waiting:
     raw = found.book.raw(moved.txid)
     assert raw is not None  # it is in the history
     assert moved.fee_sats is not None  # and ours
@@ -71,7 +71,7 @@ def _dearer(old: _Waiting, terms: Terms, draft: Draft) -> Draft:
     return draft
 
 
-def _bumped(found: Purse, old: _Waiting, terms: Terms, *, everything: bool) -> Draft:
+def _bumped(found: SyncedWallet, old: _Waiting, terms: Terms, *, everything: bool) -> Draft:
     """The same coins to the same payees; further coins only where these do not pay for it."""
     if everything or not old.payments:
         to = old.payments[0].script if old.payments else terms.wallet.script(terms.change)
@@ -81,7 +81,7 @@ def _bumped(found: Purse, old: _Waiting, terms: Terms, *, everything: bool) -> D
     return spend_with(terms, old.coins, spare, old.payments)
 
 
-def _check_alone(found: Purse, old: _Waiting) -> None:
+def _check_alone(found: SyncedWallet, old: _Waiting) -> None:
     """Replacing a transaction undoes what hangs on it: no later payment to others may."""
     hanging = found.book.hanging_on(old.txid) - {old.txid}
     for one in found.book.history():
@@ -129,7 +129,7 @@ def _replace(
 ) -> None:
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with purse(call, client.party.place, known, client.party) as found:
+        with synced_wallet(call, client.party.datadir, known, client.party) as found:
             old = _waiting(found, txid)
             begun = found.payments.replacing(old.txid, cancels=purpose is Purpose.CANCEL)
             if begun is None or (begun.txid == old.txid and _is_above(speed[0], old)):
@@ -143,14 +143,14 @@ def _is_above(fee: str, old: _Waiting) -> bool:
 
 
 def _begin_replacement(
-    client: ClientCall, found: Purse, old: _Waiting, purpose: Purpose, speed: tuple[str, int]
-) -> Begun:
+    client: ClientSession, found: SyncedWallet, old: _Waiting, purpose: Purpose, speed: tuple[str, int]
+) -> PendingPayment:
     _check_alone(found, old)
     paid = found.payments.of(old.txid)
     leaf = "" if paid is None else paid.leaf
     offline = paid is not None and found.payments.is_offline(paid)
     terms = terms_of(found, rate_of(found, *speed), leaf, offline=offline)
-    meant = Intention(purpose, (old.txid.hex(),), leaf)
+    meant = PaymentKey(purpose, (old.txid.hex(),), leaf)
     if paid is not None and purpose is Purpose.BUMP:
         meant = paid.meant  # a bumped payment is still the same payment
     with enough(found, old.coins):
@@ -179,8 +179,8 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     wait_s = duration_s(wait, "--wait")
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with purse(call, client.party.place, known, client.party) as found:
-            meant = str(Intention(Purpose.CONSOLIDATE))
+        with synced_wallet(call, client.party.datadir, known, client.party) as found:
+            meant = str(PaymentKey(Purpose.CONSOLIDATE))
             begun = found.payments.open(meant)
             if begun is None:
                 terms = terms_of(found, rate_of(found, fee, within))

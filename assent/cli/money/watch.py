@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 
 import click
 
-from assent._client.state import Purse, known_wallet, purse
+from assent._client.state import SyncedWallet, known_wallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common
 from cluster.errors import ChainError, UsageError, one_line
@@ -49,10 +49,10 @@ def watch(
     """
     if relay and once:
         raise UsageError("--relay hears what is announced while this runs: leave --once out")
-    every_s, place = duration_s(every, "--every"), call.place("client")
-    with purse(call, place, known_wallet(place, wallet)) as found, ExitStack() as stack:
+    every_s, datadir = duration_s(every, "--every"), call.locate("client")
+    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found, ExitStack() as stack:
         events, trouble = Events(found.book, confirmations), ""
-        config = read_config(place)
+        config = read_config(datadir)
         coming = (
             stack.enter_context(closing(Coming(found.book, config.chain, config.socks))) if relay else None
         )
@@ -73,7 +73,7 @@ def watch(
             raise ChainError(f"no word from the chain: {trouble}")
 
 
-def _print(found: Purse, events: Iterable[tuple[int, dict[str, object]]], after: int) -> int:
+def _print(found: SyncedWallet, events: Iterable[tuple[int, dict[str, object]]], after: int) -> int:
     """Print these lines; the cursor then."""
     names, public = found.labels.of("addr"), found.known.wallet.public
     for cursor, facts in events:

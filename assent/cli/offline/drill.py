@@ -15,16 +15,16 @@ from cluster.storage.files import read_private, write_private
 _FILE = "offline-drill"
 
 
-def challenge(place: DataDir) -> bytes:
+def challenge(datadir: DataDir) -> bytes:
     """A new one; the answers to earlier ones prove nothing from here on."""
     nonce = os.urandom(32)
-    write_private(place.path / _FILE, nonce)
+    write_private(datadir.path / _FILE, nonce)
     return nonce
 
 
 def check(call: Call, line: Post, node: bytes, drilled: Sequence[Drilled]) -> dict[str, bool]:
     """For each wallet of that node that is known here, whether it has shown that it signs."""
-    file, name = line.place.path / _FILE, line.roster.name_of(node)
+    file, name = line.datadir.path / _FILE, line.roster.name_of(node)
     nonce = read_private(file) if file.exists() else os.urandom(32)
     found = {}
     for wallet in line.wallets():

@@ -46,12 +46,12 @@ def export(
     prefix = hex_prefix(request, "assent offline export") if request else ""
     if others and not (to and prefix):
         raise UsageError("--with needs the ID of a request, and --to")
-    if table.is_open(call.place()):
+    if table.is_open(call.locate()):
         table.export(call, giving)
         return
     with post(call) as line:
         nodes = tuple(_node(name, line.roster) for name in (to, *others) if name)
-        asked = BundleAsk(nodes, prefix, drills.challenge(line.place) if drill else None)
+        asked = BundleAsk(nodes, prefix, drills.challenge(line.datadir) if drill else None)
         told = line.ask(asked)
     give_bundle(call, giving, asked, told, line.roster)
 

@@ -13,9 +13,9 @@ from assent.cli.offline.exporting import give_bundle
 from assent.cli.offline.relay import Post, post
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import NoQuorum, Refused, UsageError, Waiting
-from cluster.messages.kinds import KeygenFault, Kind, SignedLetter
+from cluster.messages.kinds import KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, Outcome
-from cluster.offline.envelope import Back, SeatSays, unwrap
+from cluster.offline.envelope import Back, ParticipantEnvelope, unwrap
 from cluster.offline.round_trip import refusing
 from cluster.offline.told import names, trouble
 from cluster.requests.bundles import read_answer
@@ -39,7 +39,7 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
     match unwrap(take(call, taking)):
         case Back(answer=answer):
             _answer(call, giving, answer)
-        case SeatSays(said=said):
+        case ParticipantEnvelope(said=said):
             node = table.hand_in(call, giving, said)
             if node is not None:
                 with post(call) as line:
@@ -50,15 +50,15 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
             )
 
 
-def _answer(call: Call, giving: Giving, signed: SignedLetter) -> None:
+def _answer(call: Call, giving: Giving, signed: SignedMessage) -> None:
     with post(call) as line:
         with refusing("answer"):
-            header, answer, letters = read_answer(signed, line.roster)
+            header, answer, messages = read_answer(signed, line.roster)
         name = line.roster.name_of(header.sender)
         drilled = drill.check(call, line, header.sender, answer.drilled) if answer.drilled else {}
         told = line.ask(BundleAsk(answer=signed))
-        if told.outcome is Outcome.TAKEN and any(one.header.kind in _OF_A_KEY for one in letters):
-            faults = [one.body.code for one in letters if isinstance(one.body, KeygenFault)]
+        if told.outcome is Outcome.TAKEN and any(one.header.kind in _OF_A_KEY for one in messages):
+            faults = [one.body.code for one in messages if isinstance(one.body, KeygenFault)]
             if faults and not told.nodes:
                 raise Refused(f"{name} made no key ({faults[-1]}): propose the wallet anew")
             _next_step(call, giving, line, header.sender)

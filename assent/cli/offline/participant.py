@@ -26,12 +26,12 @@ from assent.cli.joining.commands import (
 from assent.cli.joining.screen import owner_agrees
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.joining.messages import Heard
-from cluster.joining.participant import MeetingOver, NameTaken, Seat
+from cluster.joining.participant import NameTaken, PairingOver, Participant
 from cluster.joining.progress import OFTEN
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.node.vault import Vault
-from cluster.offline.envelope import TableSays
+from cluster.offline.envelope import ServerEnvelope
 from cluster.settings.files import profile_of_text
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
@@ -46,12 +46,12 @@ class _Seated(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     heard: bytes = b""
 
 
-def seat_file(place: DataDir) -> Path:
+def participant_file(datadir: DataDir) -> Path:
     """Where that is kept."""
-    return place.path / "joining-seat"
+    return datadir.path / "joining-seat"
 
 
-def take_part(call: Call, table: TableSays, kdf_memory: int | None) -> tuple[str, bytes]:
+def take_part(call: Call, table: ServerEnvelope, kdf_memory: int | None) -> tuple[str, bytes]:
     """Make the device if it is new, and go one step on; its name, and what it says to the table."""
     need_terminal()
     try:
@@ -70,7 +70,7 @@ def take_part(call: Call, table: TableSays, kdf_memory: int | None) -> tuple[str
     sitting = _Sitting(
         call, device, on_paper(call, device, progress), Vault(keys.secrets, keys.sealing_key()), table
     )
-    said = sitting.step().say()
+    said = sitting.step().send()
     return device.name, said
 
 
@@ -80,13 +80,13 @@ class _Sitting:
     device: Device
     progress: Progress
     vault: Vault
-    table: TableSays
+    table: ServerEnvelope
 
-    def step(self) -> Seat:
+    def step(self) -> Participant:
         seated = self._seated()
         seat = self._seat(seated)
         try:
-            seat.hear(self.table.heard)
+            seat.receive(self.table.heard)
         except NameTaken as taken:
             if seat.read is not None:
                 raise
@@ -94,7 +94,7 @@ class _Sitting:
                 self.call.output.talk(f"{taken}, and write it on the paper; the 24 words stay good")
                 self.device.rename(asked_name(""))
             seat = self._seat(seated)
-        except MeetingOver:
+        except PairingOver:
             seat = self._seat(self._anew()) if seated.heard else seat
         if seat.read is not None and not seated.heard:
             self._pin(seat, seated)
@@ -110,7 +110,7 @@ class _Sitting:
         return seat
 
     def _seated(self) -> _Seated:
-        file = seat_file(self.device.place)
+        file = participant_file(self.device.datadir)
         try:
             seated = decode(read_private(file), _Seated) if file.exists() else None
         except ValueError as error:
@@ -125,19 +125,19 @@ class _Sitting:
         seated = _Seated(
             self.table.meeting, self.vault.seal(self.table.meeting, os.urandom(32), os.urandom(32))
         )
-        write_private(seat_file(self.device.place), encode(seated))
+        write_private(participant_file(self.device.datadir), encode(seated))
         return seated
 
-    def _seat(self, seated: _Seated) -> Seat:
-        seat = Seat(
+    def _seat(self, seated: _Seated) -> Participant:
+        seat = Participant(
             seated.meeting, self.device.me, profile_of_text, self.vault.unseal(seated.meeting, seated.sealed)
         )
         if seated.heard:
-            seat.hear(seated.heard)
+            seat.receive(seated.heard)
         seat.yes = b"" if self.progress.agreed is None else self.progress.agreed.yes
         return seat
 
-    def _pin(self, seat: Seat, seated: _Seated) -> None:
+    def _pin(self, seat: Participant, seated: _Seated) -> None:
         """Before the opening leaves: a table that knew it could else try plans until the words fit."""
         assert seat.read is not None
         if any(offline(seat.read.profiles[seat.read.place])):
@@ -150,9 +150,9 @@ class _Sitting:
                 "several meetings ended before the words: the first device may be trying until they fit"
             )
         self._keep(unanswered=self.progress.unanswered + 1)
-        write_private(seat_file(self.device.place), encode(replace(seated, heard=self.table.heard)))
+        write_private(participant_file(self.device.datadir), encode(replace(seated, heard=self.table.heard)))
 
-    def _compare(self, seat: Seat) -> None:
+    def _compare(self, seat: Participant) -> None:
         if seat.yes:
             if seat.missing:
                 self.call.output.talk(f"the two words that only this device shows: {' '.join(seat.own)}")
@@ -166,4 +166,4 @@ class _Sitting:
 
     def _keep(self, **changes: object) -> None:
         self.progress = replace(self.progress, **changes)
-        keep(self.device.place, "node", self.progress)
+        keep(self.device.datadir, "node", self.progress)

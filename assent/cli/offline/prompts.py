@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.values import amount_sats, said_yes
+from assent._client.values import amount_sats, confirmed_by_user
 from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
 from assent.cli.output import foreign, words_table
@@ -39,7 +39,7 @@ Check = tuple[str, Callable[[str], bool]]
 
 
 @dataclass(frozen=True, slots=True)
-class AtTheDevice:
+class OwnerPrompts:
     """`agreed` are the wallets (digests) that the words of the meeting covered."""
 
     call: Call
@@ -56,7 +56,7 @@ class AtTheDevice:
         self.tell(
             f"{why}.\nWhat it signed since then is forgotten here. If you did not put a backup back, stop."
         )
-        return said_yes("Go on, with every budget of this device counted as used up? Type yes")
+        return confirmed_by_user("Go on, with every budget of this device counted as used up? Type yes")
 
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
         """The payment as this device has read it."""
@@ -110,11 +110,11 @@ class AtTheDevice:
             return True
         self._lines(question)
         self.tell(words_table(match_words("charter", plan.exact)))
-        return said_yes("Compared with every other owner, and all the same? Type yes")
+        return confirmed_by_user("Compared with every other owner, and all the same? Type yes")
 
     def keeps_copy(self, plan: Plan) -> bytes:
         """On this device's disk, as each device that joins does."""
-        file = self.party.place.backup_dir / f"{plan.charter.name}.json"
+        file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
         self.write_backup(plan, file, replace=True)
         self.tell(f"its backup is {one_line(str(file))}; `assent offline backup` writes further copies")
         return read_backup_file(file)[1].acknowledgement

@@ -9,12 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from assent._client.session import ClientCall, as_client
+from assent._client.session import ClientSession, as_client
 from assent.cli.asking import ask
 from assent.cli.call import Call
 from assent.cli.wallet_list import wallets_of
 from assent.cli.wallets import shown_wallet
-from cluster.admin.bundles import ErrandStands
+from cluster.admin.bundles import BundleJobStatus
 from cluster.errors import ConfigError, PeerError
 from cluster.messages.codec import decode, encode
 from cluster.messages.offline import BundleAsk, BundleTold
@@ -33,7 +33,7 @@ _SILENT = "no coordinator answers: does it run, and is it of a release that know
 class Post:
     """`ask` gives the coordinators' best word, or raises PeerError; `wallets` are this device's finished ones."""
 
-    place: DataDir
+    datadir: DataDir
     roster: Roster
     ask: Callable[[BundleAsk], BundleTold]
     wallets: Callable[[], list[Wallet]]
@@ -42,41 +42,41 @@ class Post:
 @contextmanager
 def post(call: Call) -> Iterator[Post]:
     """Only a client needs its passphrase for it."""
-    place = call.place()
-    role = read_config(place).role
+    datadir = call.locate()
+    role = read_config(datadir).role
     if role == "node":
-        roster = decode(bytes.fromhex(ask(place, {"do": "roster"}, dict[str, str])["roster"]), Roster)
-        yield Post(place, roster, partial(_by_node, place), partial(_wallets_of_node, place))
+        roster = decode(bytes.fromhex(ask(datadir, {"do": "roster"}, dict[str, str])["roster"]), Roster)
+        yield Post(datadir, roster, partial(_by_node, datadir), partial(_wallets_of_node, datadir))
     elif role == "client":
         with as_client(call) as client:
             roster = client.party.need_roster()
-            yield Post(place, roster, partial(_by_client, client), lambda: list(client.book.by_id.values()))
+            yield Post(datadir, roster, partial(_by_client, client), lambda: list(client.book.by_id.values()))
     else:
         raise ConfigError(
-            f"{place.path}: this is a {role}'s data directory; a node or a client carries bundles"
+            f"{datadir.path}: this is a {role}'s data directory; a node or a client carries bundles"
         )
 
 
-def _by_node(place: DataDir, asked: BundleAsk) -> BundleTold:
-    stands = ask(place, {"do": "bundle-ask", "ask": encode(asked).hex()}, ErrandStands)
+def _by_node(datadir: DataDir, asked: BundleAsk) -> BundleTold:
+    stands = ask(datadir, {"do": "bundle-ask", "ask": encode(asked).hex()}, BundleJobStatus)
     end = time.monotonic() + PATIENCE_S
     while not stands.is_done and time.monotonic() < end:
         time.sleep(0.05)
-        stands = ask(place, {"do": "bundle-told", "errand": stands.errand}, ErrandStands)
+        stands = ask(datadir, {"do": "bundle-told", "errand": stands.errand}, BundleJobStatus)
     if not stands.told:
         raise PeerError(_SILENT)
     return decode(bytes.fromhex(stands.told), BundleTold)
 
 
-def _by_client(client: ClientCall, asked: BundleAsk) -> BundleTold:
+def _by_client(client: ClientSession, asked: BundleAsk) -> BundleTold:
     with client.line() as line:
         courier = line.client.courier
-        line.say(line.client.carry(asked, now(), os.urandom(32)))
+        line.send(line.client.carry(asked, now(), os.urandom(32)))
         line.wait(lambda: courier.is_done, PATIENCE_S)
     if courier.told is None:
         raise PeerError(_SILENT)
     return courier.told
 
 
-def _wallets_of_node(place: DataDir) -> list[Wallet]:
-    return [shown_wallet(place, one.name)[0] for one in wallets_of(place) if one.stage == Stage.COMPLETE]
+def _wallets_of_node(datadir: DataDir) -> list[Wallet]:
+    return [shown_wallet(datadir, one.name)[0] for one in wallets_of(datadir) if one.stage == Stage.COMPLETE]

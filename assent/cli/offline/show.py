@@ -10,7 +10,7 @@ import click
 
 from assent._client.values import script_of
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline.prompts import AtTheDevice
+from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin.facts import called
 from cluster.errors import Refused, StateError, UsageError
 from cluster.offline.pool import Pools
@@ -23,11 +23,11 @@ _wallet = click.option("--wallet", default="", help="The wallet (only needed if 
 
 
 @contextmanager
-def _here(call: Call) -> Iterator[AtTheDevice]:
-    with opened(call.place(), "node") as party:
+def _here(call: Call) -> Iterator[OwnerPrompts]:
+    with opened(call.locate(), "node") as party:
         party.need_roster()
-        with premises(party, party.keys(call.unlock(party.place))) as found:
-            yield AtTheDevice(call, party, found)
+        with premises(party, party.keys(call.unlock(party.datadir))) as found:
+            yield OwnerPrompts(call, party, found)
 
 
 @click.command(short_help="Verify an address, or show one (offline).")
@@ -41,7 +41,7 @@ def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool)
     """Verify that ADDRESS is the wallet's, by this device's own copy of it; without ADDRESS, show one."""
     if shown and index is not None:
         raise UsageError("give either ADDRESS or --index")
-    script = script_of(shown, call.place().network, "ADDRESS") if shown else None
+    script = script_of(shown, call.locate().network, "ADDRESS") if shown else None
     with _here(call) as here:
         found = called(wallet, here.premises.node.keygen.wallets.values())
     name, public = found.charter.name, found.public

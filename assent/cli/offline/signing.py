@@ -8,20 +8,20 @@ import click
 
 from assent._device.joining.progress import Progress, forget, kept
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline.participant import seat_file, take_part
-from assent.cli.offline.prompts import AtTheDevice
+from assent.cli.offline.participant import participant_file, take_part
+from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.cli.profile_files import profile_of, read_profile_files
 from cluster.errors import ConfigError, Refused, UsageError, one_line
 from cluster.joining.plan import Plan
 from cluster.joining.retries import tries
 from cluster.messages.codec import decode
-from cluster.messages.kinds import NO_ID, SignedLetter
+from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.messages.offline import MAX_POOL
 from cluster.node.owner_commands import PolicyProposed
 from cluster.offline.attend import Wishes, attend
-from cluster.offline.envelope import Back, SeatSays, TableSays, There, unwrap, wrap
-from cluster.offline.round_trip import Brought, Visit
+from cluster.offline.envelope import Back, ParticipantEnvelope, ServerEnvelope, There, unwrap, wrap
+from cluster.offline.round_trip import Brought, OfflineRun
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
 from cluster.wallets.charter import Charter
@@ -72,7 +72,7 @@ def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) 
 
 
 def _proposed(call: Call, file: Path) -> PolicyProposed:
-    texts = read_profile_files(file, None, call.place().network)
+    texts = read_profile_files(file, None, call.locate().network)
     for remark in offline(profile_of(texts, str(file))):
         raise ConfigError(f"{file}:{remark.line}: {remark.path} {remark.text}; {remark.mend}")
     return PolicyProposed(texts.text, base=texts.base, payees=texts.payees)
@@ -84,10 +84,10 @@ def _answer(
     match unwrap(take(call, taking)):
         case There(bundle=bundle):
             _visit(call, giving, bundle, wishes)
-        case TableSays() as table:
+        case ServerEnvelope() as table:
             name, said = take_part(call, table, kdf_memory)
             call.output.talk("At the first device: assent offline import")
-            given = give(call, giving, wrap(SeatSays(said)), f"from-{name}.bundle")
+            given = give(call, giving, wrap(ParticipantEnvelope(said)), f"from-{name}.bundle")
             call.output.give({"state": "joining", **given}, "")
         case _:
             raise UsageError(
@@ -95,14 +95,14 @@ def _answer(
             )
 
 
-def _visit(call: Call, giving: Giving, bundle: SignedLetter, wishes: Wishes) -> None:
-    with opened(call.place(), "node") as party:
+def _visit(call: Call, giving: Giving, bundle: SignedMessage, wishes: Wishes) -> None:
+    with opened(call.locate(), "node") as party:
         brought = Brought.read(bundle, party.need_roster(), party.part.identity)
-        with premises(party, party.keys(call.unlock(party.place)), [brought.header.sender]) as here:
-            visit = Visit(here, brought)
+        with premises(party, party.keys(call.unlock(party.datadir)), [brought.header.sender]) as here:
+            visit = OfflineRun(here, brought)
             making = [one.wallet_id for one in here.node.keygen.wallets.values() if not one.may_receive]
             try:
-                answer = attend(visit, AtTheDevice(call, party, here, _agreed(party)), wishes)
+                answer = attend(visit, OwnerPrompts(call, party, here, _agreed(party)), wishes)
             finally:
                 _tell_news(call, visit)
             addresses = _finished(call, party, visit, making)
@@ -121,13 +121,13 @@ def _visit(call: Call, giving: Giving, bundle: SignedLetter, wishes: Wishes) -> 
 
 
 def _agreed(party: Party) -> frozenset[bytes]:
-    progress = kept(party.place, "node", Progress)
+    progress = kept(party.datadir, "node", Progress)
     if progress is None or progress.agreed is None or not progress.accepted:
         return frozenset()
     return frozenset(tries(decode(decode(progress.agreed.plan, Plan).charter, Charter), party.need_roster()))
 
 
-def _tell_news(call: Call, visit: Visit) -> None:
+def _tell_news(call: Call, visit: OfflineRun) -> None:
     for notice in visit.notices:
         if not notice.code:  # an alarm has been put to the owner already
             call.output.talk(f"notice: {one_line(notice.text)}")
@@ -138,7 +138,7 @@ def _tell_news(call: Call, visit: Visit) -> None:
         call.output.talk(f"  On your paper, strike out its last pool words and write: {pool.words}")
 
 
-def _finished(call: Call, party: Party, visit: Visit, making: list[bytes]) -> dict[str, str]:
+def _finished(call: Call, party: Party, visit: OfflineRun, making: list[bytes]) -> dict[str, str]:
     """The first address of each wallet that this visit has finished."""
     wallets = [one for one in map(visit.node.keygen.wallets.__getitem__, making) if one.may_receive]
     found = {one.charter.name: one.public.address(WalletPath(RECEIVE, 0)) for one in wallets}
@@ -147,6 +147,6 @@ def _finished(call: Call, party: Party, visit: Visit, making: list[bytes]) -> di
             f"\nThe wallet {name} is ready. Send money there once every device shows the same:\n"
         )
         call.output.talk(f"{address}\n")
-        forget(party.place, "node")
-        seat_file(party.place).unlink(missing_ok=True)
+        forget(party.datadir, "node")
+        participant_file(party.datadir).unlink(missing_ok=True)
     return found

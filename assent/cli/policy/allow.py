@@ -92,22 +92,22 @@ def policy_allow(
 
     Give it at each node that is to pay. While it runs, it agrees to the others' changes that do the same and no more.
     """
-    place, timeout_s = call.place(), duration_s(timeout, "--timeout")
-    if not runs(place):
+    datadir, timeout_s = call.locate(), duration_s(timeout, "--timeout")
+    if not runs(datadir):
         raise StateError("the node does not run: start it, so that the others hear of the change")
-    who = _payee(payee, place.network, list_name, one_line(note)[:60])
-    who, new = _new_profile(call, place, who, wallet)
+    who = _payee(payee, datadir.network, list_name, one_line(note)[:60])
+    who, new = _new_profile(call, datadir, who, wallet)
     call.output.talk(f"{who.note or 'the payee'}: {who.text}")
     call.output.talk("Compare it with them over another way than the one by which it came.")
     if not yes and call.passphrase.asks and not click.confirm("Allow it?", err=True):
         raise Refused("not allowed; nothing was changed")
-    sign = owner_of(call, place)
+    sign = owner_of(call, datadir)
     if new is not None:
-        reply = proven(call, place, as_request("set-policy", new, wallet), PolicySet, sign)
+        reply = proven(call, datadir, as_request("set-policy", new, wallet), PolicySet, sign)
         for line in difference(reply.direction, reply.changes):
             call.output.talk(line)
-    agreed = _agree(call, place, sign, who, wallet, timeout_s)
-    _give(call, place, who, wallet, agreed)
+    agreed = _agree(call, datadir, sign, who, wallet, timeout_s)
+    _give(call, datadir, who, wallet, agreed)
 
 
 def _payee(typed: str, network: str, list_name: str, note: str) -> _Payee:
@@ -123,17 +123,17 @@ def _payee(typed: str, network: str, list_name: str, note: str) -> _Payee:
     return _Payee(typed, text, list_name, note, frozenset(scripts))
 
 
-def _new_profile(call: Call, place: DataDir, who: _Payee, wallet: str) -> tuple[_Payee, Texts | None]:
+def _new_profile(call: Call, datadir: DataDir, who: _Payee, wallet: str) -> tuple[_Payee, Texts | None]:
     """The payee with their list, and the profile with them, from the one that waits to be in force, or is.
 
     None stands where they are in it already.
     """
-    found = policy_for(wallet, policies_of(place))
+    found = policy_for(wallet, policies_of(datadir))
     if not found:
         raise StateError("no policy is in force here, so everything is refused: `assent policy set FILE`")
-    texts, waiting = Texts(found[0].text, found[0].base or ""), _own_changes(_changes(place), wallet)
+    texts, waiting = Texts(found[0].text, found[0].base or ""), _own_changes(_changes(datadir), wallet)
     if waiting:
-        waits = ask(place, {"do": "change-texts", "id": waiting[0].id}, ChangeTexts)
+        waits = ask(datadir, {"do": "change-texts", "id": waiting[0].id}, ChangeTexts)
         texts = Texts(waits.text, waits.base)
     lists = {name: text for text in (texts.text, texts.base) if text for name in payee_lists(text)}
     if not lists:
@@ -159,8 +159,8 @@ def _new_profile(call: Call, place: DataDir, who: _Payee, wallet: str) -> tuple[
     return who, options[who.list_name]
 
 
-def _changes(place: DataDir) -> list[ChangeShown]:
-    return ask(place, {"do": "changes"}, dict[str, list[ChangeShown]])["changes"]
+def _changes(datadir: DataDir) -> list[ChangeShown]:
+    return ask(datadir, {"do": "changes"}, dict[str, list[ChangeShown]])["changes"]
 
 
 def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShown]:
@@ -168,21 +168,21 @@ def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShow
     return [one for one in changes if one.own and one.wallet == (wallet or None)]
 
 
-def _agree(call: Call, place: DataDir, sign: Sign, who: _Payee, wallet: str, timeout_s: int) -> list[str]:
+def _agree(call: Call, datadir: DataDir, sign: Sign, who: _Payee, wallet: str, timeout_s: int) -> list[str]:
     """Agree to what others announce that allows this payee alone, until nobody's consent is missing here."""
     looked: set[str] = set()
     agreed: list[str] = []
     begun = complete = time.monotonic()
     told = False
     while time.monotonic() - begun < timeout_s:
-        changes = _changes(place)
+        changes = _changes(datadir)
         for change in changes:
             change_id = change.id
             if change.own or change_id in looked or "consent" not in (change.can or ()):
                 continue
             looked.add(change_id)
-            if who.is_all_of(ask(place, {"do": "change-texts", "id": change_id}, ChangeTexts)):
-                proven(call, place, {"do": "answer", "id": change_id, "yes": True}, AnswerTaken, sign)
+            if who.is_all_of(ask(datadir, {"do": "change-texts", "id": change_id}, ChangeTexts)):
+                proven(call, datadir, {"do": "answer", "id": change_id, "yes": True}, AnswerTaken, sign)
                 agreed.append(one_line(change.node))
                 call.output.talk(f"agreed: {agreed[-1]} allows it too")
         missing = [m for one in _own_changes(changes, wallet) for m in one.missing_consents or ()]
@@ -199,8 +199,8 @@ def _agree(call: Call, place: DataDir, sign: Sign, who: _Payee, wallet: str, tim
     return agreed
 
 
-def _give(call: Call, place: DataDir, who: _Payee, wallet: str, agreed: list[str]) -> None:
-    waiting = _own_changes(_changes(place), wallet)
+def _give(call: Call, datadir: DataDir, who: _Payee, wallet: str, agreed: list[str]) -> None:
+    waiting = _own_changes(_changes(datadir), wallet)
     change = waiting[0] if waiting else None
     facts = {"payee": who.typed, "in_force": not waiting, "change": change, "agreed": agreed}
     if change is None:

@@ -27,13 +27,13 @@ __all__ = ["CHANGES"]
 @passphrase_options
 def policy_changes(call: Call) -> None:
     """Show the looser profiles that wait here, and those that other nodes have announced."""
-    place = call.place()
-    if _is_person(place):
+    datadir = call.locate()
+    if _is_person(datadir):
         from assent.cli.policy.person_changes import show_changes
 
         show_changes(call)
         return
-    found = ask(place, {"do": "changes"}, dict[str, list[ChangeShown]])["changes"]
+    found = ask(datadir, {"do": "changes"}, dict[str, list[ChangeShown]])["changes"]
     shown = "\n\n".join(change_shown(change) for change in found) or "no change of a policy is known here"
     call.output.give({"changes": found}, shown)
 
@@ -45,16 +45,16 @@ def policy_changes(call: Call) -> None:
 @click.argument("change_id", metavar="CHANGE-ID")
 def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
     """Agree, as the owner of this node or as a person of the roster, to another node's looser policy."""
-    place = call.place()
-    if _is_person(place):
+    datadir = call.locate()
+    if _is_person(datadir):
         from assent.cli.policy.person_changes import answer_change
 
         answer_change(call, change_id, yes=True, sure=yes)
         return
-    change = _find(place, change_id)
+    change = _find(datadir, change_id)
     call.output.talk(change_shown(change))
     confirm(call, sure=yes)
-    about = proven(call, place, {"do": "answer", "id": change.id, "yes": True}, AnswerTaken).about
+    about = proven(call, datadir, {"do": "answer", "id": change.id, "yes": True}, AnswerTaken).about
     call.output.give({"id": about.id, "state": about.state}, f"agreed: {about.id}")
 
 
@@ -64,14 +64,14 @@ def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
 @click.argument("change_id", metavar="CHANGE-ID")
 def policy_cancel(call: Call, *, change_id: str) -> None:
     """Cancel a change: one's own, or a node's whose policy gives this node or person a say. At once, and for good."""
-    place = call.place()
-    if _is_person(place):
+    datadir = call.locate()
+    if _is_person(datadir):
         from assent.cli.policy.person_changes import answer_change
 
         answer_change(call, change_id, yes=False, sure=True)
         return
-    change = _find(place, change_id)
-    about = ask(place, {"do": "answer", "id": change.id, "yes": False}, AnswerTaken).about
+    change = _find(datadir, change_id)
+    about = ask(datadir, {"do": "answer", "id": change.id, "yes": False}, AnswerTaken).about
     call.output.give({"id": about.id, "state": about.state}, f"cancelled: {about.id}")
 
 
@@ -80,8 +80,8 @@ CHANGES: tuple[click.Command, ...] = (policy_changes, policy_consent, policy_can
 
 
 # At a node.
-def _find(place: DataDir, prefix: str) -> ChangeShown:
-    found = ask(place, {"do": "find", "prefix": prefix.lower()}, dict[str, list[Matter]])["found"]
+def _find(datadir: DataDir, prefix: str) -> ChangeShown:
+    found = ask(datadir, {"do": "find", "prefix": prefix.lower()}, dict[str, list[Matter]])["found"]
     changes = [one for one in found if isinstance(one, ChangeShown)]
     if len(prefix) < 8 or len(changes) != 1:
         raise UsageError(
@@ -90,5 +90,5 @@ def _find(place: DataDir, prefix: str) -> ChangeShown:
     return changes[0]
 
 
-def _is_person(place: DataDir) -> bool:
-    return place.config_file.exists() and read_config(place).role == "person"
+def _is_person(datadir: DataDir) -> bool:
+    return datadir.config_file.exists() and read_config(datadir).role == "person"

@@ -63,7 +63,7 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
     if file is not None:
         profile = profile_of(read_profile_files(file, base, None), str(file))
     else:
-        profile = profile_of(_in_force(call.place(), wallet))
+        profile = profile_of(_in_force(call.locate(), wallet))
     sentences = explain_profile(profile)
     facts = [{"part": one.part, "line": one.line, "text": one.text} for one in sentences]
     call.output.give(
@@ -85,9 +85,9 @@ def _prose(sentences: tuple[Sentence, ...]) -> list[str]:
     return rows
 
 
-def policies_of(place: DataDir) -> list[PolicyShown]:
+def policies_of(datadir: DataDir) -> list[PolicyShown]:
     """The profiles in force at a running node."""
-    return ask(place, {"do": "policy"}, dict[str, list[PolicyShown]])["policies"]
+    return ask(datadir, {"do": "policy"}, dict[str, list[PolicyShown]])["policies"]
 
 
 def policy_for(wallet: str, found: list[PolicyShown]) -> list[PolicyShown]:
@@ -97,33 +97,33 @@ def policy_for(wallet: str, found: list[PolicyShown]) -> list[PolicyShown]:
     ]
 
 
-def texts_in_force(place: DataDir, wallet: str) -> list[Texts]:
+def texts_in_force(datadir: DataDir, wallet: str) -> list[Texts]:
     """The profile for a wallet at a running node, if there is one, with the lists in files that it names."""
-    found = policy_for(wallet, policies_of(place))
+    found = policy_for(wallet, policies_of(datadir))
     if not any("file:" in one.text + (one.base or "") for one in found):
         return [Texts(one.text, one.base or "") for one in found]
     from cluster.admin.policies import lists_in
 
-    lists = lists_in(ask_node(place, {"do": "policy-payees"}))
+    lists = lists_in(ask_node(datadir, {"do": "policy-payees"}))
     return [Texts(one.text, one.base or "", lists) for one in found]
 
 
-def _in_force(place: DataDir, wallet: str) -> Texts:
+def _in_force(datadir: DataDir, wallet: str) -> Texts:
     """The profile in force at a node, running or not."""
     try:
-        found = texts_in_force(place, wallet)
+        found = texts_in_force(datadir, wallet)
     except StateError:
-        texts = _in_force_at_rest(place)
+        texts = _in_force_at_rest(datadir)
         found = [texts[one] for one in (wallet or None, None) if one in texts]
     if not found:
         raise StateError("no policy is in force here, so everything is refused: `assent policy set FILE`")
     return found[0]
 
 
-def _in_force_at_rest(place: DataDir) -> dict[object, Texts]:
+def _in_force_at_rest(datadir: DataDir) -> dict[object, Texts]:
     from cluster.records.log import NO_WALLET
 
-    with opened(place, "node") as party:
+    with opened(datadir, "node") as party:
         kept = policies_in_force(party)
         return {
             None if wallet_id == NO_WALLET else wallet_id.hex(): texts_of(one)
@@ -137,7 +137,7 @@ def _in_force_at_rest(place: DataDir) -> dict[object, Texts]:
 def explain_request(call: Call, *, request: str) -> None:
     """Say why this node thinks so of the request ID, rule by rule, and what would change it."""
     wanted = hex_prefix(request, "assent pending")
-    found = ask(call.place(), {"do": "explain", "prefix": wanted}, dict[str, list[VerdictShown]])["found"]
+    found = ask(call.locate(), {"do": "explain", "prefix": wanted}, dict[str, list[VerdictShown]])["found"]
     if not found:
         raise UsageError(f"no request of id {wanted} is known to this node")
     if len(found) > 1:
@@ -220,10 +220,14 @@ def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, h
     if history is not None:
         facts = _from_file(history, profile_of(read_profile_files(file, base, None), str(file)))
     else:
-        place = call.place()
-        texts = read_profile_files(file, base, place.network)
+        datadir = call.locate()
+        texts = read_profile_files(file, base, datadir.network)
         request = as_request("simulate", texts, wallet)
-        facts = ask(place, request, Simulated, 300.0) if runs(place) else _at_rest(call, place, texts, wallet)
+        facts = (
+            ask(datadir, request, Simulated, 300.0)
+            if runs(datadir)
+            else _at_rest(call, datadir, texts, wallet)
+        )
     call.output.give(facts, "\n".join(_report(facts)))
 
 
@@ -235,15 +239,15 @@ def _from_file(file: Path, draft: Profile) -> Simulated:
     return report_facts(simulate(draft, read_history(file, draft)))
 
 
-def _at_rest(call: Call, place: DataDir, draft: Texts, wallet: str) -> Simulated:
+def _at_rest(call: Call, datadir: DataDir, draft: Texts, wallet: str) -> Simulated:
     """The whole history of a node that does not run, from its own records."""
     from cluster.admin.policy_tools import simulated
     from cluster.node.node import Node
     from cluster.node.vault import Vault
     from cluster.process.serving_node import policy_judge
 
-    with opened(place, "node") as party, closing(Archive(party.store)) as archive:
-        keys = party.keys(call.unlock(place))
+    with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
+        keys = party.keys(call.unlock(datadir))
         roster = party.need_roster()
         judge = policy_judge(roster, party.part.identity, archive)
         try:
@@ -257,7 +261,7 @@ def _at_rest(call: Call, place: DataDir, draft: Texts, wallet: str) -> Simulated
                 records=archive,
             )
         except ValueError as error:
-            raise StateError(f"{place.database}: a record makes no sense ({error})") from None
+            raise StateError(f"{datadir.database}: a record makes no sense ({error})") from None
         return simulated(node, judge, draft, wallet, lambda: party.records)
 
 
@@ -300,16 +304,16 @@ def shadow_policy(
     """Let the draft in FILE judge every request beside the policy in force, without a say; a restart keeps it."""
     if (file is not None) + off + report != 1:
         raise UsageError("give FILE to begin, --report to look, or --off to end")
-    place = call.place()
+    datadir = call.locate()
     if report:
-        reply = ask(place, {"do": "shadow-report"}, dict[str, list[DraftShown]])
+        reply = ask(datadir, {"do": "shadow-report"}, dict[str, list[DraftShown]])
         call.output.give(reply, "\n".join(_shadow_rows(reply["drafts"])))
         return
-    texts = Texts("") if file is None else read_profile_files(file, base, place.network)
-    if off and not ask_node(place, {"do": "shadow-report"})["drafts"]:
+    texts = Texts("") if file is None else read_profile_files(file, base, datadir.network)
+    if off and not ask_node(datadir, {"do": "shadow-report"})["drafts"]:
         raise StateError("no draft is in the shadow here")
     request = as_request("set-shadow", texts, wallet)
-    proven(call, place, request, Found)
+    proven(call, datadir, request, Found)
     digest = None if off else profile_of(texts).digest.hex()
     said = "the draft is in the shadow no more" if off else f"in the shadow: {digest}"
     call.output.give({"shadow": not off, "digest": digest}, said)
@@ -334,9 +338,9 @@ def _shadow_rows(drafts: list[DraftShown]) -> list[str]:
 # What is left.
 
 
-def show_budgets(call: Call, place: DataDir, wallet: str) -> None:
+def show_budgets(call: Call, datadir: DataDir, wallet: str) -> None:
     """Print how much of each limit over time is used and left, with a bar; the node must run."""
-    facts = ask_node(place, {"do": "budgets", "wallet": wallet})
+    facts = ask_node(datadir, {"do": "budgets", "wallet": wallet})
     wallets = understood(facts, dict[str, list[WalletBudgets]])["wallets"]
     call.output.give(facts, "\n".join(_budget_rows(wallets)))
 

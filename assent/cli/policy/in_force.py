@@ -30,7 +30,7 @@ from cluster.errors import StateError, Waiting
 from cluster.judge.profiles import Profiles, Texts, Weighing
 from cluster.messages.codec import decode
 from cluster.process.party import Party, opened, policies_in_force
-from cluster.records.journal import WalletKept, read
+from cluster.records.journal import WalletRecord, read
 from cluster.records.log import NO_WALLET
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
@@ -61,12 +61,12 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
     A looser profile takes force when everybody whom the profile in force names has agreed and its cooldown is over.
     The file itself is not read again.
     """
-    place = call.place()
-    texts = read_profile_files(file, base, place.network)
-    if not runs(place):
-        _set_at_rest(call, place, texts, wallet)
+    datadir = call.locate()
+    texts = read_profile_files(file, base, datadir.network)
+    if not runs(datadir):
+        _set_at_rest(call, datadir, texts, wallet)
         return
-    reply = proven(call, place, as_request("set-policy", texts, wallet), PolicySet)
+    reply = proven(call, datadir, as_request("set-policy", texts, wallet), PolicySet)
     for line in difference(reply.direction, reply.changes):
         call.output.talk(line)
     if reply.change is None:
@@ -87,10 +87,10 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
     raise Waiting(f"it is looser, so it waits as change {change.id[:16]}; still missing: {missing}")
 
 
-def _set_at_rest(call: Call, place: DataDir, texts: Texts, wallet: str) -> None:
+def _set_at_rest(call: Call, datadir: DataDir, texts: Texts, wallet: str) -> None:
     """At a node that does not run: only what tightens, as a cooldown needs a clock and others must hear of it."""
-    with opened(place, "node") as party:
-        party.keys(call.unlock(place))
+    with opened(datadir, "node") as party:
+        party.keys(call.unlock(datadir))
         wallet_id = _wallet_on_record(party, wallet)
         profiles = _profiles_at_rest(call, party, wallet_id)
         is_unreadable = not profiles.kept and profiles.next_version(wallet_id) > 1
@@ -105,7 +105,7 @@ def _set_at_rest(call: Call, place: DataDir, texts: Texts, wallet: str) -> None:
                 "so that its cooldown begins and the others hear of it"
             )
         kept = profiles.adopt(texts, wallet_id, at_ms=wall_ms(), policy_ms=wall_ms())
-        party.remember(kept, wallet_id=wallet_id)
+        party.append_records(kept, wallet_id=wallet_id)
     call.output.give(
         {
             "digest": kept.digest.hex(),
@@ -123,14 +123,14 @@ def _wallet_on_record(party: Party, name: str) -> bytes:
         return NO_WALLET
     for record in party.standing:
         entry = read(record)
-        if isinstance(entry, WalletKept) and decode(entry.charter, Charter).name == name:
+        if isinstance(entry, WalletRecord) and decode(entry.charter, Charter).name == name:
             return record.wallet_id
     raise StateError(f"no wallet {name} exists here")
 
 
 def _profiles_at_rest(call: Call, party: Party, wallet_id: bytes = NO_WALLET) -> Profiles:
     """What is on record under one id; a profile that no longer loads stops every start, so it may be replaced."""
-    profiles = profiles_of(party.place.network)
+    profiles = profiles_of(party.datadir.network)
     kept = policies_in_force(party).get(wallet_id)
     if kept is None:
         return profiles
@@ -139,7 +139,7 @@ def _profiles_at_rest(call: Call, party: Party, wallet_id: bytes = NO_WALLET) ->
         profiles.settle()
     except ValueError as error:
         call.output.talk(f"nothing can be compared: {error}")
-        profiles = profiles_of(party.place.network)
+        profiles = profiles_of(party.datadir.network)
         profiles.supersede(kept)
     return profiles
 
@@ -150,16 +150,16 @@ def _profiles_at_rest(call: Call, party: Party, wallet_id: bytes = NO_WALLET) ->
 @click.option("--budgets", is_flag=True, help="Show what is used and left of each limit over time instead.")
 def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
     """Show the profile in force, as it was written."""
-    place = call.place()
+    datadir = call.locate()
     if budgets:
-        show_budgets(call, place, wallet)
+        show_budgets(call, datadir, wallet)
         return
-    if runs(place):
-        found = policies_of(place)
+    if runs(datadir):
+        found = policies_of(datadir)
     else:
         from cluster.admin.policies import kept_facts
 
-        with opened(place, "node") as party:
+        with opened(datadir, "node") as party:
             found = [
                 kept_facts(kept, None if wallet_id == NO_WALLET else wallet_id.hex()[:16])
                 for wallet_id, kept in policies_in_force(party).items()
@@ -188,9 +188,9 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
         after = profile_of(read_profile_files(new, base, None), str(new))
         weighing = Weighing(compare(before, after), after.digest, before.digest)
     else:
-        place = call.place()
-        texts = read_profile_files(old, base, place.network)
-        weighing = _profiles_of_node(call, place, wallet).weigh(texts, NO_WALLET)
+        datadir = call.locate()
+        texts = read_profile_files(old, base, datadir.network)
+        weighing = _profiles_of_node(call, datadir, wallet).weigh(texts, NO_WALLET)
     facts = {
         "direction": "first" if weighing.first else weighing.diff.direction.value,
         "digest": weighing.digest.hex(),
@@ -200,13 +200,13 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     call.output.give(facts, "\n".join(_lines(weighing)))
 
 
-def _profiles_of_node(call: Call, place: DataDir, wallet: str) -> Profiles:
+def _profiles_of_node(call: Call, datadir: DataDir, wallet: str) -> Profiles:
     """What is in force for a wallet at a node, as if it were for all."""
-    if not runs(place):
-        with opened(place, "node") as party:
+    if not runs(datadir):
+        with opened(datadir, "node") as party:
             return _profiles_at_rest(call, party)
-    profiles = profiles_of(place.network)
-    for texts in texts_in_force(place, wallet):
+    profiles = profiles_of(datadir.network)
+    for texts in texts_in_force(datadir, wallet):
         profiles.adopt(texts, NO_WALLET, at_ms=0, policy_ms=0)
     return profiles
 

@@ -46,8 +46,8 @@ def policy_new(
     known = {path.stem: path for path in shipped("configs").glob("*.yaml")}
     if name not in known:
         raise UsageError(f"there is no ready profile {shown(name, 40)}: {', '.join(sorted(known))}")
-    place = None if call.network else call.place_if_any()
-    network = call.network or (NETWORKS[0] if place is None else place.network)
+    datadir = None if call.network else call.locate_if_any()
+    network = call.network or (NETWORKS[0] if datadir is None else datadir.network)
     text = known[name].read_text(encoding="utf-8")
     text = re.sub(r"^network: \w+", f"network: {network}", text, count=1, flags=re.MULTILINE)
     if name in _RESCUES:

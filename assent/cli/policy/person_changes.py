@@ -21,7 +21,7 @@ from cluster.admin.policies import change_facts
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
 from cluster.messages.states import ChangeState
-from cluster.process.device_connection import PersonLine, now
+from cluster.process.device_connection import PersonConnection, now
 from cluster.records.log import NO_WALLET
 from cluster.roster.roster import Roster
 
@@ -69,7 +69,7 @@ def answer_change(call: Call, prefix: str, *, yes: bool, sure: bool) -> None:
             step = line.person.says_of_change(view.terms.id, yes, now(), os.urandom(32))
         except ValueError as error:
             raise StateError(str(error)) from None
-        line.say(step)
+        line.send(step)
         line.wait(lambda: view.heard, HEARD_S)
     _answered(call, view, roster.name_of(view.terms.node), yes=yes)
 
@@ -87,7 +87,7 @@ def _answered(call: Call, view: ChangeView, node: str, *, yes: bool) -> None:
         raise StateError(f"too late: the change is {view.ended}")
 
 
-def _find_listed(call: Call, line: PersonLine, wanted: str) -> ChangeView:
+def _find_listed(call: Call, line: PersonConnection, wanted: str) -> ChangeView:
     """The one change whose id starts so, read at the first that shows it; UsageError for none, or more than one."""
     seen = line.person.changes
 
@@ -107,22 +107,22 @@ def _find_listed(call: Call, line: PersonLine, wanted: str) -> ChangeView:
     raise Refused(f"the change cannot be read here ({min(codes)}): nothing was said of it")
 
 
-def _look(call: Call, line: PersonLine, wanted: set[bytes] | None) -> None:
+def _look(call: Call, line: PersonConnection, wanted: set[bytes] | None) -> None:
     """Ask which changes there are, read those that are wanted, and let the wallets come whose names are shown."""
     person = line.person
-    line.say(person.look(set(), now(), os.urandom(32)))
-    line.say(person.look_at_changes(wanted, now(), os.urandom(32)))
+    line.send(person.look(set(), now(), os.urandom(32)))
+    line.send(person.look_at_changes(wanted, now(), os.urandom(32)))
     if not line.wait(lambda: person.changes.has_looked and person.has_looked, LOOK_S):
         call.output.talk(f"not everything came: {person.trouble or 'the coordinator is slow'}")
 
 
-def _need_list(line: PersonLine) -> None:
+def _need_list(line: PersonConnection) -> None:
     """PeerError where no coordinator has said what was announced."""
     if not line.person.changes.has_listed:
         raise PeerError(line.silence)
 
 
-def _facts(view: ChangeView, line: PersonLine, roster: Roster) -> ChangeShown:
+def _facts(view: ChangeView, line: PersonConnection, roster: Roster) -> ChangeShown:
     """As a node shows the changes of others."""
     terms, name = view.terms, roster.name_of(view.terms.node)
     wallet = line.person.wallets.get(terms.wallet_id)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadLetter, Letter, stored_letter
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.codec import BadMessage, Message, stored_message
+from cluster.messages.kinds import SignedMessage
 from cluster.messages.offline import Pool
 from cluster.records.log import Body
-from cluster.records.offline import OfflineHeard, PoolDrawn, PoolKept
+from cluster.records.offline import OfflineHeard, PoolDrawn, PoolRecord
 
 MAX_A_DAY = 8
 """So many pools of one node and wallet are taken in 24 hours: each stays in the records."""
@@ -21,7 +21,7 @@ _DAY_MS = 24 * 3_600_000
 class Stock:
     """One pool. The count only spares trips: its maker alone sees to it that no nonce serves twice."""
 
-    signed: SignedLetter
+    signed: SignedMessage
     pool: Pool
     taken_at_ms: tuple[int, ...]
     """When it came, and the last few before it."""
@@ -45,13 +45,13 @@ class Known:
         match entry:
             case OfflineHeard(node=node):
                 self.nodes.add(node)
-            case PoolKept(pool=signed):
-                letter = stored_letter(signed)
-                assert isinstance(letter.body, Pool)
-                old = self.stocks.get((wallet_id, letter.header.sender))
+            case PoolRecord(pool=signed):
+                message = stored_message(signed)
+                assert isinstance(message.body, Pool)
+                old = self.stocks.get((wallet_id, message.header.sender))
                 before = () if old is None else old.taken_at_ms[1 - MAX_A_DAY :]
-                self.stocks[wallet_id, letter.header.sender] = Stock(
-                    signed, letter.body, (*before, entry.at_ms)
+                self.stocks[wallet_id, message.header.sender] = Stock(
+                    signed, message.body, (*before, entry.at_ms)
                 )
             case PoolDrawn(node=node, drawn=drawn):
                 self.stocks[wallet_id, node].drawn = drawn
@@ -61,19 +61,19 @@ class Known:
     def heard(self, node: bytes, turn: Turn) -> None:
         """An answer of this node was handed in."""
         if node not in self.nodes:
-            turn.note(OfflineHeard(turn.now.wall_ms, node))
+            turn.store(OfflineHeard(turn.now.wall_ms, node))
 
-    def take(self, letter: Letter, pool: Pool, turn: Turn) -> None:
-        """Keep a pool unless it, or a newer one, is here; BadLetter for one too many."""
-        old = self.stocks.get((letter.header.wallet_id, letter.header.sender))
+    def take(self, message: Message, pool: Pool, turn: Turn) -> None:
+        """Keep a pool unless it, or a newer one, is here; BadMessage for one too many."""
+        old = self.stocks.get((message.header.wallet_id, message.header.sender))
         if old is not None and old.pool.place >= pool.place:
             return
         if old is not None and sum(at > turn.now.wall_ms - _DAY_MS for at in old.taken_at_ms) >= MAX_A_DAY:
-            raise BadLetter("pool-crowded", "this node makes too many pools")
-        turn.note(PoolKept(turn.now.wall_ms, letter.signed), letter.header.wallet_id)
+            raise BadMessage("pool-crowded", "this node makes too many pools")
+        turn.store(PoolRecord(turn.now.wall_ms, message.signed), message.header.wallet_id)
 
     def draw(self, wallet_id: bytes, node: bytes, count: int, turn: Turn) -> int:
         """The number of the first of so many nonces, which no other session gets."""
         first = self.stocks[wallet_id, node].drawn
-        turn.note(PoolDrawn(turn.now.wall_ms, node, first + count), wallet_id)
+        turn.store(PoolDrawn(turn.now.wall_ms, node, first + count), wallet_id)
         return first

@@ -8,17 +8,25 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.coordinator.keygen import KeygenDesk
+from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.offline.known import Known
 from cluster.coordinator.offline.quorums import from_pools, possible
-from cluster.coordinator.offline.round_trip import Trip
-from cluster.coordinator.people import PeopleDesk
-from cluster.coordinator.policies import PolicyCarrier
+from cluster.coordinator.offline.round_trip import RoundTrip
+from cluster.coordinator.people import PeopleHandler
+from cluster.coordinator.policies import PolicyForwarder
 from cluster.machine.step import Now
 from cluster.machine.turn import Topic, Turn
-from cluster.messages.codec import BadLetter, Letter
-from cluster.messages.kinds import NO_ID, Kind, SignedLetter
-from cluster.messages.offline import MAX_CARRIED, TRIP_MS, Bundle, BundleAsk, BundleTold, Outcome, Reserved
+from cluster.messages.codec import BadMessage, Message
+from cluster.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.messages.offline import (
+    MAX_CARRIED,
+    ROUND_TRIP_MS,
+    Bundle,
+    BundleAsk,
+    BundleTold,
+    Outcome,
+    Reserved,
+)
 from cluster.requests.bundles import pool_digest
 from cluster.roster.roster import Roster
 
@@ -27,16 +35,16 @@ _ROOM_BYTES = 800 * 1024
 
 
 @dataclass(slots=True)
-class Errand:
+class BundleJob:
     """What one device asked, until the online nodes have answered; the first of `nodes` is the one that is visited."""
 
-    letter: Letter
+    letter: Message
     ask: BundleAsk
     nodes: tuple[bytes, ...]
-    trip: Trip | None
+    round_trip: RoundTrip | None
     until_ms: int
     asked: frozenset[bytes] = frozenset()
-    reserved: dict[bytes, Letter] = field(default_factory=dict)
+    reserved: dict[bytes, Message] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,33 +53,42 @@ class Packer:
 
     roster: Roster
     known: Known
-    keygen: KeygenDesk
-    people: PeopleDesk
-    policies: PolicyCarrier
+    keygen: KeygenHandler
+    people: PeopleHandler
+    policies: PolicyForwarder
 
-    def pack(self, errand: Errand, turn: Turn) -> BundleTold:
+    def pack(self, phone_request: BundleJob, turn: Turn) -> BundleTold:
         """The bundle, or why a trip would be in vain."""
-        node, trip = errand.nodes[0], errand.trip
-        letters = turn.packed(lambda: self._brief(node, trip, turn))
-        bundle = Bundle(turn.now.wall_ms, _fitting(letters), _sound(errand, turn.now), drill=errand.ask.drill)
-        if trip is None:
-            return _sealed(bundle, node, Topic(), TRIP_MS, self.awaited(node), turn)
-        job, quorums = trip.job, possible(trip, errand.nodes, self.roster)
+        node, round_trip = phone_request.nodes[0], phone_request.round_trip
+        messages = turn.packed(lambda: self._brief(node, round_trip, turn))
+        bundle = Bundle(
+            turn.now.wall_ms,
+            _fitting(messages),
+            _sound(phone_request, turn.now),
+            drill=phone_request.ask.drill,
+        )
+        if round_trip is None:
+            return _sealed(bundle, node, Topic(), ROUND_TRIP_MS, self.awaited(node), turn)
+        job, quorums = round_trip.job, possible(round_trip, phone_request.nodes, self.roster)
         if not quorums:
-            willing = {one.approval.identity for one in trip.reserved.values()}.union(errand.nodes)
+            willing = {one.approval.identity for one in round_trip.reserved.values()}.union(
+                phone_request.nodes
+            )
             return BundleTold(Outcome.AWAITED, tuple(one for one in job.nodes if one not in willing))
-        if len(errand.nodes) > 1:
-            stocks = [self.known.stocks.get((job.wallet_id, one)) for one in errand.nodes]
+        if len(phone_request.nodes) > 1:
+            stocks = [self.known.stocks.get((job.wallet_id, one)) for one in phone_request.nodes]
             pools = [stock for stock in stocks if stock is not None]
             have_pools = len(pools) == len(stocks) and not job.subject.route.name
-            quorums = from_pools(trip, quorums, errand.nodes, self.known, turn) if have_pools else []
+            quorums = (
+                from_pools(round_trip, quorums, phone_request.nodes, self.known, turn) if have_pools else []
+            )
             if not quorums:
-                pairs = zip(errand.nodes, stocks, strict=True)
+                pairs = zip(phone_request.nodes, stocks, strict=True)
                 short = (one for one, stock in pairs if stock is None or stock.left < job.subject.count)
                 return BundleTold(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
             bundle = replace(bundle, pools=tuple(one.signed for one in pools[1:]), pool=own)
-        life_ms = min(job.expires_at_ms, job.made_at_ms + TRIP_MS) - turn.now.wall_ms
+        life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
         topic = Topic(job.wallet_id, job.request_id)
         return _sealed(replace(bundle, quorums=tuple(quorums)), node, topic, life_ms, (), turn)
 
@@ -80,36 +97,36 @@ class Packer:
         makings = (one for one in self.keygen.makings.values() if one.charter.participant(node) is not None)
         return tuple(dict.fromkeys(member for one in makings for member in one.awaited))
 
-    def _brief(self, node: bytes, trip: Trip | None, turn: Turn) -> None:
-        self.keygen.brief(node, NO_ID if trip is None else trip.job.wallet_id, turn)
-        if trip is None:
+    def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:
+        self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
+        if round_trip is None:
             self.policies.brief(node, turn)
         else:
-            self.people.brief(trip.job, node, turn)
+            self.people.brief(round_trip.job, node, turn)
 
 
-def _sound(errand: Errand, now: Now) -> tuple[SignedLetter, ...]:
+def _sound(phone_request: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
     """The nodes' words that the offline one will believe at this date; the trip's quorums are made of these alone.
 
     One that has expired, or that a node has replaced since, would make it refuse the whole bundle.
     """
-    trip, found = errand.trip, []
-    if trip is not None:
-        trip.reserved = {}
-    for node, letter in errand.reserved.items():
-        assert isinstance(letter.body, Reserved)
-        with suppress(BadLetter):
-            if trip is not None and letter.body.entry is not None:
-                trip.reserve(node, letter.body.entry, now)
-                found.append(letter.signed)
-            elif letter.body.entry is None:
-                found.append(letter.signed)
+    round_trip, found = phone_request.round_trip, []
+    if round_trip is not None:
+        round_trip.reserved = {}
+    for node, message in phone_request.reserved.items():
+        assert isinstance(message.body, Reserved)
+        with suppress(BadMessage):
+            if round_trip is not None and message.body.entry is not None:
+                round_trip.reserve(node, message.body.entry, now)
+                found.append(message.signed)
+            elif message.body.entry is None:
+                found.append(message.signed)
     return tuple(found)
 
 
-def _fitting(letters: Sequence[SignedLetter]) -> tuple[SignedLetter, ...]:
+def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
     """Without the longest, where not all fit: one node's announcements must not stop every bundle."""
-    kept = list(letters)
+    kept = list(messages)
     while len(kept) > MAX_CARRIED or sum(len(one.letter) for one in kept) > _ROOM_BYTES:
         kept.remove(max(kept, key=lambda one: len(one.letter)))
     return tuple(kept)

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from cluster.coordinator.job import Answered, Job, Session
 from cluster.coordinator.sessions import SESSION_LIFE_MS
 from cluster.machine.step import Now
-from cluster.messages.codec import BadLetter, open_inner
-from cluster.messages.kinds import NO_ID, Kind, Order, OrderEntry, PartialSignatures, SignedLetter
+from cluster.messages.codec import BadMessage, open_inner
+from cluster.messages.kinds import NO_ID, Kind, Order, OrderEntry, PartialSignatures, SignedMessage
 from cluster.messages.offline import MAX_QUORUMS, Quorum, SignedOffline
 from cluster.requests.approvals import Approval, conditions_of, read_approval
 from cluster.requests.bundles import seat_of
@@ -33,7 +33,7 @@ class Given:
 
 
 @dataclass(slots=True)
-class Trip:
+class RoundTrip:
     """`reserved` is by participant, and of the last few seconds; `signed` is by session and its signers."""
 
     job: Job
@@ -47,14 +47,14 @@ class Trip:
     tries: Counter[frozenset[int]] = field(default_factory=Counter)
 
     def reserve(self, node: bytes, entry: OrderEntry, now: Now) -> None:
-        """A node approves, and keeps these nonces; BadLetter when no other node would believe it."""
+        """A node approves, and keeps these nonces; BadMessage when no other node would believe it."""
         approval = self._read(node, entry, now)
         if approval.signed != NO_ID:
-            raise BadLetter("nonces-used", "they name a session")
+            raise BadMessage("nonces-used", "they name a session")
         self.reserved[approval.participant] = Given(entry, approval)
 
-    def take(self, node: bytes, verdict: SignedLetter, part: SignedOffline, now: Now) -> None:
-        """An offline node has signed a session; BadLetter when that is none of this request."""
+    def take(self, node: bytes, verdict: SignedMessage, part: SignedOffline, now: Now) -> None:
+        """An offline node has signed a session; BadMessage when that is none of this request."""
         subject, entry = self.job.subject, OrderEntry(verdict, part.nonces)
         approval, psigs = self._read(node, entry, now), open_inner(part.psigs, Kind.PARTIAL_SIGNATURES)
         assert isinstance(psigs.body, PartialSignatures)
@@ -65,7 +65,7 @@ class Trip:
             or approval.participant not in signers
             or not subject.admits(signers, frozenset())
         ):
-            raise BadLetter("answer-session", "it is no part of a session of this request")
+            raise BadMessage("answer-session", "it is no part of a session of this request")
         given = self.signed.setdefault((approval.signed, tuple(sorted(signers))), {})
         given[approval.participant] = Given(entry, approval, (psigs.body.psigs, part.psigs))
         self.node = node
@@ -79,7 +79,7 @@ class Trip:
             entry, about.wallet.charter, about.request_id, about.spend_id, about.nonce_count, now.wall_ms
         )
         if approval.identity != node or not about.route.group.takes_nonces(approval.pubnonces):
-            raise BadLetter("nonces-invalid", "they are not this node's nonces")
+            raise BadMessage("nonces-invalid", "they are not this node's nonces")
         return approval
 
     def next_session(self, roster: Roster, now: Now) -> Session | None:

@@ -26,12 +26,12 @@ export class Line {
     addEventListener("online", () => this.#again(0));
   }
 
-  dial(where) {
+  connect(where) {
     this.#where = where;
     this.#again(0);
   }
 
-  say(message) {
+  send(message) {
     if (this.#isUp) return this.#socket.send(message);
     this.#held.push({ message, at: Date.now() });
     this.#held.splice(0, this.#held.length - HELD_LETTERS);
@@ -43,10 +43,10 @@ export class Line {
   }
 
   #again(ms) {
-    setTimeout(() => this.#dial(), ms);
+    setTimeout(() => this.#connect(), ms);
   }
 
-  #dial() {
+  #connect() {
     if (!this.#where || (this.#socket && this.#socket.readyState < WebSocket.CLOSING && this.#socket.url === new URL(url(this.#where, "/letters")).href)) return;
     this.#socket?.close();
     this.#isUp = false;

@@ -16,7 +16,7 @@ from assent.cli.commands import run
 from assent.cli.output import Output
 from cluster.node.owner_commands import AddressesUsed
 from cluster.process.party import opened
-from cluster.records.journal import AddressKept
+from cluster.records.journal import AddressRecord
 from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
@@ -52,7 +52,7 @@ def test_a_client_goes_on_after_a_thousand_addresses(
 ) -> None:
     home.lay_down_client()
     with opened(DataDir(tmp_path / "client", "regtest"), "client") as party:
-        party.remember(AddressKept(1, 999), wallet_id=home.wallet.wallet_id)
+        party.append_records(AddressRecord(1, 999), wallet_id=home.wallet.wallet_id)
     code, _, said = address(capsys, "--new", *AT_CLIENT)
     assert code == 2
     way = said.partition("say so: assent ")[2].split()

@@ -19,8 +19,8 @@ STATUS = CoordinatorStatus(
 )
 
 
-def answered(place: DataDir, reply: Reply) -> CoordinatorStatus:
-    server, done = ControlServer(place.control_socket, lambda request: reply), threading.Event()
+def answered(datadir: DataDir, reply: Reply) -> CoordinatorStatus:
+    server, done = ControlServer(datadir.control_socket, lambda request: reply), threading.Event()
 
     def serve() -> None:
         while not done.wait(0.002):
@@ -29,7 +29,7 @@ def answered(place: DataDir, reply: Reply) -> CoordinatorStatus:
     thread = threading.Thread(target=serve)
     thread.start()
     try:
-        return ask(place, {"do": "status"}, CoordinatorStatus)
+        return ask(datadir, {"do": "status"}, CoordinatorStatus)
     finally:
         done.set()
         thread.join()
@@ -51,10 +51,10 @@ def test_new_fields_are_passed_over_and_later_ones_may_be_missing(tmp_path: Path
     assert (
         run(["init", "--role", "coordinator", "--name", "home", "--network", "regtest", *listen, *words]) == 0
     )
-    place = DataDir(tmp_path / "c", "regtest")
-    assert answered(place, STATUS) == STATUS
+    datadir = DataDir(tmp_path / "c", "regtest")
+    assert answered(datadir, STATUS) == STATUS
     plain = {name: getattr(STATUS, name) for name in STATUS.__struct_fields__}
-    assert answered(place, {**plain, "tomorrow": [1]}) == STATUS
-    assert answered(place, {name: value for name, value in plain.items() if name != "traffic"}) == STATUS
+    assert answered(datadir, {**plain, "tomorrow": [1]}) == STATUS
+    assert answered(datadir, {name: value for name, value in plain.items() if name != "traffic"}) == STATUS
     with pytest.raises(PeerError, match=r"makes no sense: .*`records`"):
-        answered(place, {name: value for name, value in plain.items() if name != "records"})
+        answered(datadir, {name: value for name, value in plain.items() if name != "records"})

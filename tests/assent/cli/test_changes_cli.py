@@ -13,7 +13,7 @@ import zmq
 from worlds.changing import OWNER_ALONE, WITH_NODES, ChangingWorld, looser, tighter
 
 from assent.cli.commands import run
-from cluster.admin.node_handler import NodeDesk
+from cluster.admin.node_handler import NodeHandler
 from cluster.keys.seed import Keys
 from cluster.messages.codec import encode
 from cluster.process.control_socket import ControlServer
@@ -63,12 +63,12 @@ class OneAtHome(ChangingWorld):
 def running(place: DataDir, name: str = "node0") -> Iterator[ChangingWorld]:
     """A node that runs in a pretended cluster, and is asked through its real socket."""
     world = OneAtHome(unseal_seed(place, b"correct horse").keys("regtest"), name)
-    desk = NodeDesk(world.node(name), encode(world.roster), world.watch.judges[name])
+    handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name])
     lock, done = threading.Lock(), threading.Event()
 
     def handle(request: Mapping[str, object]) -> Mapping[str, object]:
         with lock:
-            facts, step = desk.handle(request, world.now, world.entropy())
+            facts, step = handler.handle(request, world.now, world.entropy())
             if step is not None:
                 world.perform(name, step)
             world.run(ms=100)
@@ -115,8 +115,8 @@ def test_a_tighter_profile_holds_at_once_and_a_looser_one_says_what_it_waits_for
     home: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert init() == 0
-    place = DataDir(home / "home", "regtest")
-    with running(place) as world:
+    datadir = DataDir(home / "home", "regtest")
+    with running(datadir) as world:
         capsys.readouterr()
         assert run(["policy", "set", "loose.yaml", *AT, *PASS, "--json"]) == 5
         out, err = capsys.readouterr()
@@ -274,7 +274,7 @@ def test_a_profile_that_no_longer_loads_may_be_replaced(
 
     assert init() == 0
     with opened(DataDir(home / "home", "regtest"), "node") as party:
-        party.remember(kept_policy("schema: 9\n", 1, version=4))
+        party.append_records(kept_policy("schema: 9\n", 1, version=4))
     capsys.readouterr()
     assert run(["policy", "set", "alone.yaml", *AT, *PASS, "--json"]) == 0
     out, err = capsys.readouterr()

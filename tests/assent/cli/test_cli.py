@@ -55,21 +55,21 @@ def test_init_makes_a_private_directory_and_shows_the_words_once(
     facts = json.loads(out)
     assert facts["role"] == "node"
     assert Path(facts["public_part"]).exists()
-    place = DataDir(home / "home", "regtest")
-    seed = unseal_seed(place, b"correct horse")
+    datadir = DataDir(home / "home", "regtest")
+    seed = unseal_seed(datadir, b"correct horse")
     words = seed.words()
     assert all(f"{at}. {word}" in err for at, word in enumerate(words, 1))
     assert not any(f" {word} " in out for word in words)
-    for path in place.path.rglob("*"):
+    for path in datadir.path.rglob("*"):
         if path.is_file():
             assert " ".join(words).encode() not in path.read_bytes()
             assert stat.S_IMODE(path.stat().st_mode) in {0o600, 0o644}
-    with opened(place, "node") as party:
+    with opened(datadir, "node") as party:
         assert party.config.name == "home"
         assert list(party.records) == []
         assert party.keys(seed).identity().public.hex() == facts["identity"]
     with pytest.raises(WrongPassphrase):
-        unseal_seed(place, b"wrong")
+        unseal_seed(datadir, b"wrong")
 
 
 def test_init_touches_nothing_that_is_there(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -91,10 +91,10 @@ def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
     out, err = capsys.readouterr()
     assert json.loads(out)["anchor"] == str(file)
     assert "on the disk of its data directory" in err
-    place = DataDir(home / "home", "regtest")
-    with opened(place, "node") as party:
+    datadir = DataDir(home / "home", "regtest")
+    with opened(datadir, "node") as party:
         assert party.config.anchor == str(file)
-        keys = party.keys(unseal_seed(place, b"correct horse"))
+        keys = party.keys(unseal_seed(datadir, b"correct horse"))
         assert Anchor(file, keys.anchor_key()).read() == Anchored(Head(), 0, "")
     assert init("phone", "node", "--anchor", str(file)) == 3  # another node's
     assert "an anchor of its own" in error_of(capsys)

@@ -19,7 +19,7 @@ from assent.cli.commands import run
 from cluster.messages.codec import decode, encode
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import RosterKept, read
+from cluster.records.journal import RosterRecord, read
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup, OtherWallet, made_ms_in, read_backup, write_backup
@@ -39,7 +39,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
         made.world.make_wallet(1, "savings")
         made.world.run(ms=2_000)
         with opened(DataDir(root / "client", "regtest")) as party:
-            party.remember(RosterKept(made.world.now.wall_ms, encode(made.world.roster)))
+            party.append_records(RosterRecord(made.world.now.wall_ms, encode(made.world.roster)))
             party.store.append(made.world.seats["client"].disk)
         with made.running():
             yield made
@@ -116,11 +116,11 @@ def test_a_node_comes_back_with_all_wallets_of_one_print(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The print of `savings`, a leaf of which names `vault`."""
-    printed, sheet = tmp_path / "printed.txt", tmp_path / "sheet"
+    printed, seed_phrase = tmp_path / "printed.txt", tmp_path / "sheet"
     printed.write_text("\n".join(told("node0", "show", "--wallet", "savings", "--qr")["qr"]))
-    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
-    sheet.chmod(0o600)
-    words = ("--name", "node0", "--backup", str(printed), "--words-file", str(sheet), "--yes")
+    seed_phrase.write_text(" ".join(unseal_seed(home.datadir, b"correct horse").words()))
+    seed_phrase.chmod(0o600)
+    words = ("--name", "node0", "--backup", str(printed), "--words-file", str(seed_phrase), "--yes")
     place = ("--datadir", str(tmp_path / "again"), "--kdf-memory", "19", *PASS)
     assert run(["recover", *words, *place, "--next-receive", "7", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["wallets"] == ["vault", "savings"]
@@ -159,9 +159,9 @@ def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
     assert read_backup(older.encode())[0] == read_backup(shown.encode())[0]
     assert made_ms_in(older.encode()) == 0
 
-    sheet, born = tmp_path / "sheet", []
-    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
-    sheet.chmod(0o600)
+    seed_phrase, born = tmp_path / "sheet", []
+    seed_phrase.write_text(" ".join(unseal_seed(home.datadir, b"correct horse").words()))
+    seed_phrase.chmod(0o600)
     for name, text in (("new", shown), ("old", older)):
         (tmp_path / f"{name}.json").write_text(text)
         words = (
@@ -170,7 +170,7 @@ def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
             "--backup",
             str(tmp_path / f"{name}.json"),
             "--words-file",
-            str(sheet),
+            str(seed_phrase),
             "--yes",
         )
         assert (
@@ -188,17 +188,21 @@ def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
 def test_a_node_that_comes_back_without_an_anchor_says_what_to_type(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    copy, sheet, place = tmp_path / "copy.json", tmp_path / "sheet", DataDir(tmp_path / "ann's #2", "regtest")
+    copy, seed_phrase, datadir = (
+        tmp_path / "copy.json",
+        tmp_path / "sheet",
+        DataDir(tmp_path / "ann's #2", "regtest"),
+    )
     copy.write_text(told("node0", "show", "--wallet", "vault")["backup"])
-    sheet.write_text(" ".join(unseal_seed(home.place, b"correct horse").words()))
-    sheet.chmod(0o600)
-    place.root.mkdir(mode=0o700)
-    (place.root / "regtest.anchor").write_text("of its earlier life")
-    words = ("--name", "node0", "--backup", str(copy), "--words-file", str(sheet), "--yes")
-    assert run(["recover", *words, "--datadir", str(place.root), "--kdf-memory", "19", *PASS]) == 0
-    assert not read_config(place).anchor
+    seed_phrase.write_text(" ".join(unseal_seed(home.datadir, b"correct horse").words()))
+    seed_phrase.chmod(0o600)
+    datadir.root.mkdir(mode=0o700)
+    (datadir.root / "regtest.anchor").write_text("of its earlier life")
+    words = ("--name", "node0", "--backup", str(copy), "--words-file", str(seed_phrase), "--yes")
+    assert run(["recover", *words, "--datadir", str(datadir.root), "--kdf-memory", "19", *PASS]) == 0
+    assert not read_config(datadir).anchor
     command = capsys.readouterr().err.splitlines()[-1].partition(": ")[2]
     subprocess.run(["/bin/sh", "-c", command], check=True)
-    assert read_config(place).anchor == str(place.root / "regtest-2.anchor")
-    place.root.chmod(0o770)
-    assert not anchor_beside(place), "others could put an older one back"
+    assert read_config(datadir).anchor == str(datadir.root / "regtest-2.anchor")
+    datadir.root.chmod(0o770)
+    assert not anchor_beside(datadir), "others could put an older one back"

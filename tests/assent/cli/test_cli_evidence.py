@@ -14,7 +14,7 @@ from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.messages.kinds import Final, Kind, OrderEntry, SignedLetter
+from cluster.messages.kinds import Final, Kind, OrderEntry, SignedMessage
 from cluster.roster.file import write_roster_file
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ def lied_to(home: Home) -> None:
     evil = EvilCoordinator(world)
     mine, theirs = (evil.entry(name, view.request) for name in ("node0", "node1"))
     ids = {"wallet_id": wallet.wallet_id, "request_id": view.subject.request_id}
-    forged = OrderEntry(theirs.verdict, SignedLetter(theirs.nonces.letter, bytes(64)))
+    forged = OrderEntry(theirs.verdict, SignedMessage(theirs.nonces.letter, bytes(64)))
     evil.order("node0", (mine, forged), **ids)
     evil.tell("node0", Kind.FINAL, Final(((bytes(64),),) * view.subject.count, (0, 1), b"tx"), **ids)
     assert not signed_by(world, "node0")

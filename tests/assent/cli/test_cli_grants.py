@@ -14,7 +14,14 @@ from assent.cli.commands import run
 from cluster.messages.codec import encode, open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.process.party import opened
-from cluster.records.journal import CharterKept, RequestKept, RosterKept, WalletComplete, WalletKept, read
+from cluster.records.journal import (
+    CharterRecord,
+    RequestRecord,
+    RosterRecord,
+    WalletComplete,
+    WalletRecord,
+    read,
+)
 from cluster.requests.intents import read_intent
 from cluster.settings.files import profile_of_text
 from cluster.storage.datadir import DataDir
@@ -46,18 +53,18 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     [view] = made.world.client.keygen.values()
     charter = encode(view.charter)
     kept = (
-        CharterKept(now_ms, view.request, charter),
-        WalletKept(now_ms, charter, made.wallet.recovery_data),
+        CharterRecord(now_ms, view.request, charter),
+        WalletRecord(now_ms, charter, made.wallet.recovery_data),
     )
     for name in ("node0", "client"):
         with opened(DataDir(tmp_path / name, "regtest")) as party:
-            party.remember(RosterKept(now_ms, encode(made.world.roster)))
-            party.remember(*kept, WalletComplete(now_ms, view.acks), wallet_id=made.wallet.wallet_id)
+            party.append_records(RosterRecord(now_ms, encode(made.world.roster)))
+            party.append_records(*kept, WalletComplete(now_ms, view.acks), wallet_id=made.wallet.wallet_id)
     return made
 
 
 def kinds(home: Home) -> list[str]:
-    with opened(home.place, "node") as party:
+    with opened(home.datadir, "node") as party:
         return [record.kind for record in party.records]
 
 
@@ -135,7 +142,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert run(["grant", "revoke", str(made["id"]), *AT_NODE]) == 0
     assert kinds(home)[-2:] == ["grant", "grant-revoked"]
     # What was made here is what the node goes by when it starts.
-    with opened(home.place) as party:
+    with opened(home.datadir) as party:
         records = [record for record in party.records if record.kind.startswith("grant")]
     home.world.seats["node0"].disk.extend(records[:1])
     home.world.restart("node0")
@@ -205,7 +212,7 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     assert run(["sign", "spend.psbt", "--intent", "i.txt", "--timeout", "1s", *AT_CLIENT, *PASS]) != 0
     with opened(DataDir(Path("client").absolute(), "regtest")) as party:
         [entry] = [read(record) for record in party.records if record.kind == "request"]
-    assert isinstance(entry, RequestKept)
+    assert isinstance(entry, RequestRecord)
     body = open_inner(entry.request, Kind.REQUEST).body
     assert isinstance(body, Request)
     assert body.intent is not None

@@ -26,7 +26,7 @@ def asked_again(*, is_signed):
 
     world, kept = World(judges=judge), []
     wallet = world.make_wallet()
-    world.hook = lambda letter: kept.append(letter) or [] if letter.addressee == "client" else [letter]
+    world.hook = lambda message: kept.append(message) or [] if message.addressee == "client" else [message]
     world.run(ms=2 * REPEAT_MS)  # it asks who is there, and that answer is kept too
     first = world.request(wallet, payment(wallet))
     world.run(ms=500)
@@ -37,8 +37,8 @@ def asked_again(*, is_signed):
     world.restart("client")
 
     def wait(until, timeout_s):
-        for letter in kept:
-            world.deliver(letter)
+        for message in kept:
+            world.deliver(message)
             if until():
                 return
         assert world.run(until, ms=timeout_s * 1000)

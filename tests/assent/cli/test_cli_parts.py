@@ -213,9 +213,9 @@ def test_codes_that_are_missing_mixed_or_damaged_are_named() -> None:
     other = qr_parts(Backup(1, b"x" * 900, b"", b"", ()))
     with pytest.raises(BackupError, match="different backups"):
         read_backup("\n".join([*texts[:-1], other[0]]).encode())
-    letter = "A" if texts[0][-1] != "A" else "B"
+    char = "A" if texts[0][-1] != "A" else "B"
     with pytest.raises(BackupError, match="damaged"):
-        read_backup("\n".join([texts[0][:-9] + letter * 9, *texts[1:]]).encode())
+        read_backup("\n".join([texts[0][:-9] + char * 9, *texts[1:]]).encode())
     with pytest.raises(BackupError):
         read_backup("\n".join(other).encode())
 

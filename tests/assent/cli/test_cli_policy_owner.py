@@ -13,7 +13,7 @@ from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
 from cluster.records.journal import read
-from cluster.records.shadows import ShadowKept
+from cluster.records.shadows import ShadowRecord
 from policy.explaining.budgets import BAR_WIDTH, bar
 
 TO = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
@@ -380,7 +380,7 @@ def test_a_draft_goes_into_the_shadow_with_a_proof_and_its_report_is_read(
         assert run(["policy", "shadow", "--off", *AT_NODE, *PASS, "--json"]) == 0
         assert given(capsys) == {"shadow": False, "digest": None}
     entries = [read(record) for record in home.world.seats["node0"].disk]
-    assert sum(isinstance(entry, ShadowKept) for entry in entries) == 1
+    assert sum(isinstance(entry, ShadowRecord) for entry in entries) == 1
 
 
 def test_what_needs_a_running_node_says_so(home: Home, capsys: pytest.CaptureFixture[str]) -> None:

@@ -11,7 +11,7 @@ from worlds.older_disks import lived, put_back, quarantine
 from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_heard, _node_line
 from cluster.admin.node_facts import heads_facts
-from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.replies import Heads
 from cluster.devices.client_views import NodeView
 from cluster.errors import AuthenticationError, StateError, UsageError
@@ -53,13 +53,13 @@ def test_a_node_shows_its_peers_and_what_is_wrong() -> None:
 
 def test_only_the_owner_ends_a_quarantine() -> None:
     world, _, disk = lived(1)
-    desk = NodeDesk(world.node("node0"), b"", world.judge("node0"))
+    handler = NodeHandler(world.node("node0"), b"", world.judge("node0"))
     now = world.now
 
     def end(peer: str = "", *, signer: str = "node0") -> object:
-        challenge, _ = desk.handle({"do": "challenge"}, now, world.entropy())
+        challenge, _ = handler.handle({"do": "challenge"}, now, world.entropy())
         request = {"do": "end-quarantine", "peer": peer, **challenge}
-        facts, _ = desk.handle(proof_of(request, world.seats[signer].identity.sign), now, world.entropy())
+        facts, _ = handler.handle(proof_of(request, world.seats[signer].identity.sign), now, world.entropy())
         return facts["lineage"]
 
     for wrong, said in (("", "in no question"), ("node1", "nothing is doubted")):
@@ -69,11 +69,11 @@ def test_only_the_owner_ends_a_quarantine() -> None:
         end("nobody")
     put_back(world, "node0", disk[:-4])
     world.run(ms=2_000)  # until both peers have answered
-    desk, now = NodeDesk(world.node("node0"), b"", world.judge("node0")), world.now
+    handler, now = NodeHandler(world.node("node0"), b"", world.judge("node0")), world.now
     with pytest.raises(AuthenticationError):
         end(signer="node1")
     with pytest.raises(AuthenticationError):
-        desk.handle({"do": "end-quarantine", "peer": ""}, now, world.entropy())
+        handler.handle({"do": "end-quarantine", "peer": ""}, now, world.entropy())
     assert quarantine(world) is not None
     assert end() == lineage_at(now.wall_ms)
     assert quarantine(world) is None

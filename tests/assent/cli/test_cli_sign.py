@@ -14,7 +14,7 @@ from cluster.devices import client_views
 from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Kind, PartlySigned, SignerPart
-from cluster.records.journal import CosigningKept, read
+from cluster.records.journal import CosigningRecord, read
 
 FIRST = (SignerPart(0, (bytes(66),), (b"\x01" * 32,)),)
 SECOND = (SignerPart(0, (bytes(66),), (b"\x02" * 32,)),)
@@ -30,7 +30,7 @@ def given_back(
     request_id = asked.subject.request_id
     world.client.signing[request_id] = view
     monkeypatch.setattr(client_views, "check_parts", lambda *_: None)
-    said = EvilCoordinator(world).mouth.say(
+    said = EvilCoordinator(world).message_signer.send(
         Kind.PARTLY_SIGNED,
         world.seats["client"].identity.public,
         PartlySigned(SECOND),
@@ -41,7 +41,7 @@ def given_back(
     for _ in range(2):
         world.deliver(Envelope("coord", "client", said.letter, said.signature))
     entries = [read(record) for record in world.seats["client"].disk]
-    return view.parts, [entry.parts for entry in entries if isinstance(entry, CosigningKept)]
+    return view.parts, [entry.parts for entry in entries if isinstance(entry, CosigningRecord)]
 
 
 def test_the_partly_signed_request_that_went_out_is_given_again(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,7 @@ from cluster.messages.codec import encode
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.process.state_mirror import open_store
-from cluster.records.journal import FrozenKept, WalletKept, note
+from cluster.records.journal import FrozenRecord, WalletRecord, note
 from cluster.records.log import Head, Record
 from cluster.state_store import StateStore, StoreUnavailable
 from cluster.storage.anchor import Anchor
@@ -92,7 +92,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
         (folder / "words").write_text(" ".join(words))
         (folder / "words").chmod(0o600)
         with opened(NODE, "node") as party:
-            party.store.append([note(FrozenKept(i, f"why {i}"), WALLET) for i in range(MANY)])
+            party.store.append([note(FrozenRecord(i, f"why {i}"), WALLET) for i in range(MANY)])
     return folder
 
 
@@ -181,7 +181,7 @@ def test_a_check_names_what_is_wrong_and_renewing_mends_it(owner: Owner) -> None
 def test_a_disk_that_is_old_is_told_and_not_written_over_its_store(owner: Owner) -> None:
     shutil.copytree("node", "old")
     with opened(NODE, "node") as party:
-        party.store.append([note(FrozenKept(1, "later"), WALLET)])
+        party.store.append([note(FrozenRecord(1, "later"), WALLET)])
     owner.do("store", "renew", "--datadir", "node")
     shutil.copy("node/regtest/config.yaml", "old/regtest/config.yaml")
     assert owner.do("store", "check", "--datadir", "old").finding == "store-ahead"
@@ -231,7 +231,7 @@ def test_a_wallet_of_one_comes_back_with_its_budgets_used_up(owner: Owner) -> No
     member = CharterMember(b"i" * 32, b"\x02" * 33, b"\x02" * 33)
     charter = Charter(1, "regtest", bytes(32), WALLET, "lone", "musig2", "1", 0, 1, (member,))
     with opened(NODE, "node") as party:
-        party.store.append([note(WalletKept(1, encode(charter), b"sealed"), WALLET)])
+        party.store.append([note(WalletRecord(1, encode(charter), b"sealed"), WALLET)])
     owner.do("store", "renew", "--datadir", "node")
     done = recover(owner, "--next-receive", "7")
     assert (done.facts["budgets"], done.facts["wallets"]) == ("exhausted", ["lone"])
@@ -249,7 +249,7 @@ def test_a_wallet_of_one_beside_others_is_told_of_its_peers_too(owner: Owner) ->
             1, "regtest", bytes(32), wallet_id, f"w{index}", "musig2", "1", 0, count, tuple(members[:count])
         )
         with opened(NODE, "node") as party:
-            party.store.append([note(WalletKept(1, encode(charter), b"sealed"), wallet_id)])
+            party.store.append([note(WalletRecord(1, encode(charter), b"sealed"), wallet_id)])
     owner.do("store", "renew", "--datadir", "node")
     done = recover(owner)
     assert done.facts["budgets"] == "exhausted"

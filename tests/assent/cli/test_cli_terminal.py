@@ -158,7 +158,9 @@ def came_back(home: Path, words: Sequence[str], ended: tuple[int, str], *, seen:
     assert not [row for row in rows(words) if row in left]
 
 
-def test_words_are_typed_row_by_row_as_they_stand_on_the_sheet(lost: tuple[Path, tuple[str, ...]]) -> None:
+def test_words_are_typed_row_by_row_as_they_stand_on_the_seed_phrase(
+    lost: tuple[Path, tuple[str, ...]],
+) -> None:
     home, words = lost
     typed = [(f"Word {1 + 4 * at} of 24", f"{row}\n") for at, row in enumerate(rows(words))]
     came_back(home, words, converse(home, RECOVER, [*typed, ("ended", "next\n")], SHELL))

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from assent._client.verdicts import Verdicts, tell_news
+from assent._client.verdicts import Verdicts, report_news
 from assent.cli.offline.pairing_relay import file_for
-from assent.cli.offline.prompts import AtTheDevice
+from assent.cli.offline.prompts import OwnerPrompts
 from cluster.devices.client_views import NodeView
 from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.requests.subject import request_number
@@ -19,11 +19,11 @@ def test_the_number_is_shown_once_and_before_any_yes():
     verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode)), []
     for node in (b"home", b"phone"):
         view.nodes[node] = NodeView("online", asks)
-        tell_news(SimpleNamespace(talk=told.append), verdicts, view)
+        report_news(SimpleNamespace(talk=told.append), verdicts, view)
         assert sum(request_number(NO_ID) in line for line in told) == 1
 
 
-def test_the_meetings_file_has_the_name_of_a_lone_offline_device():
+def test_the_pairings_file_has_the_name_of_a_lone_offline_device():
     assert file_for(("safe",)) == "to-safe.bundle"
     assert file_for(()) == file_for(("bank", "cellar")) == "to-offline.bundle"
 
@@ -32,5 +32,5 @@ def test_the_meetings_file_has_the_name_of_a_lone_offline_device():
 def test_wrong_pool_words_are_warned_of_before_the_pool_is_burned(last, agrees):
     told = []
     with CliRunner().isolation(input=f"office mery\noffice\n{last}\n"):
-        assert AtTheDevice.pool_words(SimpleNamespace(tell=told.append), "office merry") is agrees
+        assert OwnerPrompts.pool_words(SimpleNamespace(tell=told.append), "office merry") is agrees
     assert [line.rpartition("burned: ")[2] for line in told] == ["2", "1"]

@@ -27,28 +27,28 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataDir:
     monkeypatch.chdir(tmp_path)
     for name, text in {"old": OLD, "new": NEW, "bad": b"another horse"}.items():
         write_private(tmp_path / name, text + b"\n")
-    place = DataDir(tmp_path / "home", "regtest")
-    device = Device(place, "node", "home", Seed(SEED), OLD, MINIMUM_COST)
-    place.create()
+    datadir = DataDir(tmp_path / "home", "regtest")
+    device = Device(datadir, "node", "home", Seed(SEED), OLD, MINIMUM_COST)
+    datadir.create()
     device.make()
     device.make("coordinator", listen="tcp://127.0.0.1:9")
     device.make("client")
-    return place
+    return datadir
 
 
 def changed(by: str = "old") -> int:
     return run(["passphrase", *CHANGE, "--passphrase-file", by])
 
 
-def opened_by(place: DataDir) -> set[bytes]:
+def opened_by(datadir: DataDir) -> set[bytes]:
     """Which of the two passphrases open a party, always to the same seed."""
     found = set()
     for known in (OLD, NEW):
         try:
-            seed = unseal_seed(place, known)
+            seed = unseal_seed(datadir, known)
         except WrongPassphrase:
             continue
-        root, role = place.root, place.root.name
+        root, role = datadir.root, datadir.root.name
         assert seed.expose() == (Seed(SEED).beside(role).expose() if role in BESIDE else SEED), root
         found.add(known)
     return found

@@ -18,12 +18,12 @@ from assent.cli.psbt_files import PsbtFile
 from cluster.messages.codec import encode
 from cluster.process.party import opened
 from cluster.records.journal import (
-    CharterKept,
-    FinalKept,
-    RequestKept,
-    RosterKept,
+    CharterRecord,
+    FinalRecord,
+    RequestRecord,
+    RosterRecord,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, without_previous
@@ -122,12 +122,14 @@ def signed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., int
     assert paid.final is not None
     [view] = world.client.keygen.values()
     charter, signatures = encode(view.charter), (paid.signed.signatures, paid.signed.signers)
-    final = FinalKept(now_ms, paid.subject.request_id, *signatures, paid.final.tx, *paid.subject.next_indexes)
+    final = FinalRecord(
+        now_ms, paid.subject.request_id, *signatures, paid.final.tx, *paid.subject.next_indexes
+    )
     with opened(DataDir(tmp_path / "client", "regtest")) as party:
-        party.remember(RosterKept(now_ms, encode(world.roster)))
-        party.remember(
-            CharterKept(now_ms, view.request, charter), WalletKept(now_ms, charter, wallet.recovery_data),
-            WalletComplete(now_ms, view.acks), RequestKept(now_ms, paid.request), final, wallet_id=wallet.wallet_id,
+        party.append_records(RosterRecord(now_ms, encode(world.roster)))
+        party.append_records(
+            CharterRecord(now_ms, view.request, charter), WalletRecord(now_ms, charter, wallet.recovery_data),
+            WalletComplete(now_ms, view.acks), RequestRecord(now_ms, paid.request), final, wallet_id=wallet.wallet_id,
         )  # fmt: skip
     Path("pay.psbt").write_bytes(psbt)
     return lambda *more: run(["sign", "pay.psbt", "--datadir", "client", *PASS, *more])

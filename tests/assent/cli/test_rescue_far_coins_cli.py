@@ -13,12 +13,12 @@ from cluster.messages.codec import encode
 from cluster.node.owner_commands import Answer
 from cluster.process.party import opened
 from cluster.records.journal import (
-    CharterKept,
-    FinalKept,
-    RequestKept,
-    RosterKept,
+    CharterRecord,
+    FinalRecord,
+    RequestRecord,
+    RosterRecord,
     WalletComplete,
-    WalletKept,
+    WalletRecord,
 )
 from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -60,7 +60,7 @@ def client_that_spent_at_900(root: Path) -> None:
     assert world.run(lambda: paid.signed is not None)
     assert paid.signed is not None
     assert paid.final is not None
-    final = FinalKept(
+    final = FinalRecord(
         now_ms,
         paid.subject.request_id,
         paid.signed.signatures,
@@ -69,10 +69,10 @@ def client_that_spent_at_900(root: Path) -> None:
         *paid.subject.next_indexes,
     )
     with opened(DataDir(root / "client", "regtest")) as party:
-        party.remember(RosterKept(now_ms, encode(world.roster)))
-        party.remember(
-            CharterKept(now_ms, view.request, charter), WalletKept(now_ms, charter, wallet.recovery_data),
-            WalletComplete(now_ms, view.acks), RequestKept(now_ms, paid.request), final, wallet_id=wallet.wallet_id,
+        party.append_records(RosterRecord(now_ms, encode(world.roster)))
+        party.append_records(
+            CharterRecord(now_ms, view.request, charter), WalletRecord(now_ms, charter, wallet.recovery_data),
+            WalletComplete(now_ms, view.acks), RequestRecord(now_ms, paid.request), final, wallet_id=wallet.wallet_id,
         )  # fmt: skip
 
 

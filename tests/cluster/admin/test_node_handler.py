@@ -13,8 +13,8 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
 from assent.cli.approvals import _with_words
-from cluster.admin.coordinator_handler import CoordinatorDesk
-from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.coordinator_handler import CoordinatorHandler
+from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.pending import (
     Matter,
 )
@@ -29,21 +29,21 @@ class Table:
 
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
-        self.desk = NodeDesk(world.node(name), encode(world.roster), world.watch.judges[name])
+        self.handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name])
         self.owner = TestIdentity(name)
 
-    def say(self, request: Mapping[str, object]) -> dict[str, object]:
-        facts, step = self.desk.handle(request, self.world.now, self.world.entropy())
+    def send(self, request: Mapping[str, object]) -> dict[str, object]:
+        facts, step = self.handler.handle(request, self.world.now, self.world.entropy())
         if step is not None:
             self.world.perform(self.name, step)
         return cast("dict[str, object]", decode(encode_json(facts)))
 
     def challenge(self) -> str:
-        return str(self.say({"do": "challenge"})["challenge"])
+        return str(self.send({"do": "challenge"})["challenge"])
 
     def yes(self, subject: bytes, owner: TestIdentity | None = None) -> dict[str, object]:
         request = {"do": "answer", "id": subject.hex(), "yes": True, "challenge": self.challenge()}
-        return self.say(proof_of(request, (owner or self.owner).sign))
+        return self.send(proof_of(request, (owner or self.owner).sign))
 
 
 def listed(facts: dict[str, object], key: str) -> list[dict[str, object]]:
@@ -68,15 +68,15 @@ def test_a_proposed_wallet_is_shown_with_its_exact_charter_and_approved(
 ) -> None:
     subject = proposed(world)
     table = Table(world, "node0")
-    [entry] = listed(table.say({"do": "pending"}), "pending")
+    [entry] = listed(table.send({"do": "pending"}), "pending")
     assert entry["kind"] == "wallet"
     assert digest(bytes.fromhex(str(entry["charter"]))) == subject
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     words = match_words("charter", encode(world.charter()))
     assert _with_words(convert(entry, Matter)).words == list(words), "as whoever proposes it reads them out"
-    found = listed(table.say({"do": "find", "prefix": subject.hex()[:8]}), "found")
+    found = listed(table.send({"do": "find", "prefix": subject.hex()[:8]}), "found")
     assert [one["id"] for one in found] == [subject.hex()]
-    assert table.say({"do": "find", "prefix": "00000000"}) == {"found": []}
+    assert table.send({"do": "find", "prefix": "00000000"}) == {"found": []}
     about = table.yes(subject)["about"]
     assert isinstance(about, dict)
     assert about["state"] == "agreed"
@@ -102,7 +102,7 @@ def test_a_yes_needs_the_owners_own_proof_over_this_very_request(world: World) -
         proof_of({**bare, "challenge": "22" * 32}, table.owner.sign),
     ):
         with pytest.raises((AuthenticationError, UsageError)):
-            table.say(request)
+            table.send(request)
     plan = world.node("node0").plan(subject)
     assert plan is not None
     assert plan.stage == "proposed"
@@ -115,11 +115,11 @@ def test_a_proof_is_good_once_and_not_for_long(world: World) -> None:
     proven = proof_of(request, table.owner.sign)
     world.advance(121_000)
     with pytest.raises(AuthenticationError, match="expired"):
-        table.say(proven)
+        table.send(proven)
     fresh = proof_of({**request, "challenge": table.challenge()}, table.owner.sign)
-    table.say(fresh)
+    table.send(fresh)
     with pytest.raises(AuthenticationError):
-        table.say(fresh)
+        table.send(fresh)
 
 
 def test_challenges_are_bounded(world: World) -> None:
@@ -129,12 +129,12 @@ def test_challenges_are_bounded(world: World) -> None:
         table.challenge()
     request = proof_of({"do": "confirm-clock", "challenge": first}, table.owner.sign)
     with pytest.raises(AuthenticationError, match="expired"):
-        table.say(request)
+        table.send(request)
 
 
 def test_a_no_needs_no_proof(world: World) -> None:
     subject = proposed(world)
-    about = Table(world, "node0").say({"do": "answer", "id": subject.hex(), "yes": False})["about"]
+    about = Table(world, "node0").send({"do": "answer", "id": subject.hex(), "yes": False})["about"]
     assert isinstance(about, dict)
     assert about["state"] == "declined"
 
@@ -156,25 +156,25 @@ def test_senseless_requests_change_nothing(world: World) -> None:
         {"do": "confirm-clock"},
     ):
         with pytest.raises((UsageError, StateError, AuthenticationError)):
-            table.say(request)
+            table.send(request)
 
 
 def test_the_copy_is_checked_and_the_backup_shown(world: World) -> None:
     wallet = world.make_wallet()
     table = Table(world, "node1")
-    shown = table.say({"do": "backup", "wallet": ""})
+    shown = table.send({"do": "backup", "wallet": ""})
     assert (shown["wallet"], shown["stage"]) == ("vault", "complete")
     copy = {
         "do": "copy",
         "wallet_id": wallet.wallet_id.hex(),
         "acknowledgement": wallet.acknowledgement.hex(),
     }
-    assert table.say(copy)["stage"] == "complete"
+    assert table.send(copy)["stage"] == "complete"
     with pytest.raises(StateError, match="not of this wallet"):
-        table.say({**copy, "acknowledgement": wallet.recovery_data.hex()})
-    [one] = listed(table.say({"do": "wallets"}), "wallets")
+        table.send({**copy, "acknowledgement": wallet.recovery_data.hex()})
+    [one] = listed(table.send({"do": "wallets"}), "wallets")
     assert one["descriptor"] == wallet.public.descriptor()
-    status = table.say({"do": "status"})
+    status = table.send({"do": "status"})
     assert status["role"] == "node"
     assert status["requests"] == {"open": 0, "may-be-signed": 0, "refused": 0, "closed": 0, "final": 0}
 
@@ -184,38 +184,40 @@ def test_no_descriptor_before_the_wallet_is_complete(world: World) -> None:
     charter = world.charter()
     world.propose(charter)
     world.run(ms=3_000)
-    assert Table(world, "node0").say({"do": "wallets"}) == {"wallets": []}
+    assert Table(world, "node0").send({"do": "wallets"}) == {"wallets": []}
 
 
 def test_a_coordinator_shows_and_decides_nothing(world: World) -> None:
     world.make_wallet()
-    desk = CoordinatorDesk(world.coordinator, world.seats["coord"].identity.public, encode(world.roster))
-    status, step = desk.handle({"do": "status"}, world.now, world.entropy())
+    handler = CoordinatorHandler(
+        world.coordinator, world.seats["coord"].identity.public, encode(world.roster)
+    )
+    status, step = handler.handle({"do": "status"}, world.now, world.entropy())
     assert step is None
     assert [(one.name, one.reach) for one in status.nodes] == [(name, "online") for name in world.node_names]
-    backup, _ = desk.handle({"do": "backup", "wallet": "vault"}, world.now, world.entropy())
+    backup, _ = handler.handle({"do": "backup", "wallet": "vault"}, world.now, world.entropy())
     assert backup.stage == "complete"
     for request in ({"do": "answer"}, {"do": "set-policy"}, {"do": "challenge"}, {}):
         with pytest.raises(UsageError):
-            desk.handle(request, world.now, world.entropy())
+            handler.handle(request, world.now, world.entropy())
 
 
-def test_each_desk_asks_for_the_name_of_one_of_several_wallets(world: World) -> None:
+def test_each_handler_asks_for_the_name_of_one_of_several_wallets(world: World) -> None:
     """Where there is but one, it needs none."""
     identity, exact = world.seats["coord"].identity.public, encode(world.roster)
 
     def told(name: str) -> set[str]:
-        desks = (Table(world, "node0").desk, CoordinatorDesk(world.coordinator, identity, exact))
+        handlers = (Table(world, "node0").handler, CoordinatorHandler(world.coordinator, identity, exact))
         request = {"do": "backup", "wallet": name}
-        return {desk.handle(request, world.now, world.entropy())[0].wallet for desk in desks}
+        return {handler.handle(request, world.now, world.entropy())[0].wallet for handler in handlers}
 
     world.make_wallet()
     assert told("") == {"vault"}
     world.make_wallet(1, "savings")
     assert told("savings") == {"savings"}
-    for desk in (Table(world, "node0").desk, CoordinatorDesk(world.coordinator, identity, exact)):
+    for handler in (Table(world, "node0").handler, CoordinatorHandler(world.coordinator, identity, exact)):
         with pytest.raises(UsageError, match="say which wallet: vault, savings"):
-            desk.handle({"do": "backup", "wallet": ""}, world.now, world.entropy())
+            handler.handle({"do": "backup", "wallet": ""}, world.now, world.entropy())
 
 
 def test_an_ended_request_still_shows_what_this_node_thought_of_it() -> None:
@@ -235,6 +237,6 @@ def test_an_ended_request_still_shows_what_this_node_thought_of_it() -> None:
                 world.restart(name)
         for name, decision in (("node0", "approve"), ("node2", "ask")):
             [entry] = listed(
-                Table(world, name).say({"do": "find", "prefix": view.subject.request_id.hex()}), "found"
+                Table(world, name).send({"do": "find", "prefix": view.subject.request_id.hex()}), "found"
             )
             assert (entry["state"], entry["decision"]) == ("final", decision)

@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import World
 
-from cluster.admin.node_handler import NodeDesk
+from cluster.admin.node_handler import NodeHandler
 from cluster.errors import StateError, UsageError
 from cluster.messages.codec import encode
 from cluster.wallets.wallet import Wallet
@@ -16,13 +16,15 @@ from taproot import RECEIVE, Network, WalletPath, script_to_address
 ASKS = FRIENDS.replace("then: approve", "then: ask")
 
 
-def desk_of(world: World) -> NodeDesk:
+def handler_of(world: World) -> NodeHandler:
     seat = world.seats["node0"]
-    return NodeDesk(world.node("node0"), encode(world.roster), world.watch.judges["node0"], lambda: seat.disk)
+    return NodeHandler(
+        world.node("node0"), encode(world.roster), world.watch.judges["node0"], lambda: seat.disk
+    )
 
 
-def say(world: World, **request: object):
-    facts, step = desk_of(world).handle(request, world.now, world.entropy())
+def send(world: World, **request: object):
+    facts, step = handler_of(world).handle(request, world.now, world.entropy())
     assert step is None, "it only looks"
     return facts
 
@@ -36,7 +38,7 @@ def test_a_request_says_whom_it_pays_and_what_comes_back() -> None:
     world, wallet = made(ASKS)
     view = world.request(wallet, payment(wallet, script=STRANGER, amount_sats=40_000, fee_sats=500))
     assert world.run(lambda: bool(world.node("node0").questions(world.now)))
-    [one] = say(world, do="pending")["pending"]
+    [one] = send(world, do="pending")["pending"]
     assert one.id == view.subject.request_id.hex()
     stranger = script_to_address(STRANGER, Network.REGTEST)
     assert [(paid.to, paid.amount_sats) for paid in one.payments] == [(stranger, 40_000)]
@@ -47,19 +49,19 @@ def test_a_request_says_whom_it_pays_and_what_comes_back() -> None:
 def test_an_address_is_the_next_unused_one_or_that_of_an_index() -> None:
     world, wallet = made()
     name = wallet.charter.name
-    first = say(world, do="receive", wallet=name)
+    first = send(world, do="receive", wallet=name)
     assert (first.index, first.address) == (0, wallet.public.address(WalletPath(RECEIVE, 0)))
     assert {len(row) for row in first.qr} == {len(first.qr)}
-    assert say(world, do="receive", index=3).address == wallet.public.address(WalletPath(RECEIVE, 3))
+    assert send(world, do="receive", index=3).address == wallet.public.address(WalletPath(RECEIVE, 3))
     for index in (-1, "3", 10**9):
         with pytest.raises(UsageError, match="index"):
-            say(world, do="receive", index=index)
+            send(world, do="receive", index=index)
 
 
 def test_no_address_is_shown_before_all_have_the_backup() -> None:
     world = PolicedWorld(FRIENDS)
     with pytest.raises(StateError, match="no wallet"):
-        say(world, do="receive")
+        send(world, do="receive")
 
 
 def test_what_was_signed_is_listed_once_with_the_newest_first() -> None:
@@ -68,7 +70,7 @@ def test_what_was_signed_is_listed_once_with_the_newest_first() -> None:
         world.request(wallet, payment(wallet, script=STRANGER, label=one)) for one in ("first", "second")
     ]
     assert world.run(lambda: all(view.final is not None for view in views))
-    found = say(world, do="signed")["signed"]
+    found = send(world, do="signed")["signed"]
     signed = {one.id for one in found}
     assert len(signed) == len(found) > 0
     assert signed <= {view.subject.request_id.hex() for view in views}
@@ -78,12 +80,12 @@ def test_what_was_signed_is_listed_once_with_the_newest_first() -> None:
 
 def test_the_policy_in_force_in_words_and_what_another_would_change() -> None:
     world, _ = made()
-    words = say(world, do="policy-words")
+    words = send(world, do="policy-words")
     assert (words.name, words.version) == ("friends", 1)
     assert any("5_000sat" in one.text for one in words.sentences)
-    looser = say(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "6_000sat"))
+    looser = send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "6_000sat"))
     assert (looser["direction"], looser["waits"]) == ("looser", True)
-    assert not say(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat"))["waits"]
+    assert not send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat"))["waits"]
     with pytest.raises(StateError, match="unknown key"):
-        say(world, do="weigh-policy", text="colour: blue")
-    assert say(world, do="policy-words") == words, "nothing was changed"
+        send(world, do="weigh-policy", text="colour: blue")
+    assert send(world, do="policy-words") == words, "nothing was changed"

@@ -36,7 +36,7 @@ def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = O
     return token
 
 
-def letter(kind: Kind, sender: bytes = CLIENT.public, expires_at_ms: int = 1) -> bytes:
+def message(kind: Kind, sender: bytes = CLIENT.public, expires_at_ms: int = 1) -> bytes:
     ids = dict.fromkeys(("cluster_id", "wallet_id", "request_id", "session_id", "addressee"), NO_ID)
     header = Header(
         version=PROTOCOL_VERSION,
@@ -61,7 +61,7 @@ def node() -> Sessions:
 
 
 def test_it_asks_for_payments_until_its_time_is_over(node):
-    token, exact = unlock(node), letter(Kind.REQUEST)
+    token, exact = unlock(node), message(Kind.REQUEST)
     assert verify_signature(CLIENT.public, exact, says(node, token, SIGNATURE_DOMAIN + exact, at(14.9)))
     assert node.handle({"do": "client-line", "token": token.hex()}, at(1), b"")["secret"] == b"line".hex()
     with pytest.raises(AuthenticationError, match="locked"):
@@ -69,7 +69,7 @@ def test_it_asks_for_payments_until_its_time_is_over(node):
 
 
 def test_a_lock_a_restart_and_a_sleep_end_it(node):
-    exact = SIGNATURE_DOMAIN + letter(Kind.REQUEST)
+    exact = SIGNATURE_DOMAIN + message(Kind.REQUEST)
     token = unlock(node)
     with pytest.raises(AuthenticationError, match="locked"):
         says(node, token, exact, at(1, apart_ms=6_000))
@@ -86,20 +86,20 @@ def test_nothing_else_is_signed(node):
     token = unlock(node)
     for kind in set(Kind) - MAY:
         with pytest.raises(AuthenticationError, match="each time"):
-            says(node, token, SIGNATURE_DOMAIN + letter(kind), at(1))
-    exact = letter(Kind.REQUEST)
-    for message in (exact, b"", b"assent/owner/v1\x00{}", SIGNATURE_DOMAIN, b"x" + SIGNATURE_DOMAIN + exact):
+            says(node, token, SIGNATURE_DOMAIN + message(kind), at(1))
+    exact = message(Kind.REQUEST)
+    for data in (exact, b"", b"assent/owner/v1\x00{}", SIGNATURE_DOMAIN, b"x" + SIGNATURE_DOMAIN + exact):
         with pytest.raises(AuthenticationError, match="each time"):
-            says(node, token, message, at(1))
+            says(node, token, data, at(1))
     with pytest.raises(AuthenticationError, match="each time"):
-        says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, OWNER.public), at(1))
+        says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, OWNER.public), at(1))
 
 
-def test_no_letter_counts_long_after_the_terminal_is_locked(node):
+def test_no_message_counts_long_after_the_terminal_is_locked(node):
     token, day = unlock(node), 24 * 60 * MINUTE
-    assert says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, expires_at_ms=day + MINUTE), at(1))
+    assert says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE), at(1))
     with pytest.raises(AuthenticationError, match="each time"):
-        says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST, expires_at_ms=day + MINUTE + 1), at(1))
+        says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE + 1), at(1))
 
 
 def test_only_the_owner_unlocks_and_for_an_hour_at_most(node):
@@ -110,4 +110,4 @@ def test_only_the_owner_unlocks_and_for_an_hour_at_most(node):
             unlock(node, life_ms=life_ms)
     for token in (os.urandom(32), b""):
         with pytest.raises(AuthenticationError, match="locked"):
-            says(node, token, SIGNATURE_DOMAIN + letter(Kind.REQUEST), at(0))
+            says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST), at(0))

@@ -10,7 +10,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import TestIdentity
 
-from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.sessions import Sessions, token_digest
 from cluster.devices.client_views import SigningView
 from cluster.errors import AuthenticationError
@@ -18,7 +18,7 @@ from cluster.machine.step import Now
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import UnlockedAnswerKept, read
+from cluster.records.journal import UnlockedAnswerRecord, read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 
@@ -30,13 +30,15 @@ SMALL = FRIENDS.replace(
 )
 
 
-class Desk:
+class Terminal:
     """The first node's desk, and its owner at a terminal that is unlocked."""
 
     def __init__(self, world: PolicedWorld) -> None:
         self.world, self.owner, self.token = world, TestIdentity("node0"), os.urandom(32)
         self.sessions = Sessions(self.owner.public)
-        self.desk = NodeDesk(world.node("node0"), b"", world.watch.judges["node0"], sessions=self.sessions)
+        self.handler = NodeHandler(
+            world.node("node0"), b"", world.watch.judges["node0"], sessions=self.sessions
+        )
         challenge = self.sessions.handle({"do": "session-challenge"}, world.now, world.entropy())["challenge"]
         asked = {
             "do": "unlock",
@@ -46,16 +48,16 @@ class Desk:
         }
         self.sessions.handle(proof_of(asked, self.owner.sign), world.now, b"")
 
-    def say(self, do: str, **more: object) -> object:
+    def send(self, do: str, **more: object) -> object:
         """Ask with no more than the token."""
         request = {"do": do, "token": self.token.hex(), **more}
-        facts, step = self.desk.handle(request, self.world.now, self.world.entropy())
+        facts, step = self.handler.handle(request, self.world.now, self.world.entropy())
         if step is not None:
             self.world.perform("node0", step)
         return to_builtins(facts)
 
     def yes(self, subject: bytes) -> object:
-        return self.say("answer", id=subject.hex(), yes=True)
+        return self.send("answer", id=subject.hex(), yes=True)
 
 
 @pytest.fixture
@@ -79,11 +81,11 @@ def decision(world: PolicedWorld, view: SigningView) -> Decision:
 
 def test_a_small_payment_is_signed_by_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
-    desk, view = Desk(world), asked(world, wallet, 40_000)
-    desk.yes(view.subject.request_id)
+    handler, view = Terminal(world), asked(world, wallet, 40_000)
+    handler.yes(view.subject.request_id)
     assert decision(world, view) is Decision.APPROVE
     kept = [read(record) for record in world.seats["node0"].disk if record.kind == "unlocked-answer"]
-    assert [type(one) for one in kept] == [UnlockedAnswerKept]
+    assert [type(one) for one in kept] == [UnlockedAnswerRecord]
     world.restart("node0")
     world.answer("node1", Answer(view.subject.request_id, True))
     assert world.run(lambda: view.final is not None), "the yes outlasts a restart"
@@ -91,22 +93,22 @@ def test_a_small_payment_is_signed_by_a_yes_without_the_passphrase(world: Police
 
 def test_a_larger_payment_wants_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
-    desk, view = Desk(world), asked(world, wallet, 50_001)
+    handler, view = Terminal(world), asked(world, wallet, 50_001)
     with pytest.raises(AuthenticationError, match="each time"):
-        desk.yes(view.subject.request_id)
+        handler.yes(view.subject.request_id)
     assert decision(world, view) is Decision.ASK
 
 
 def test_a_stricter_policy_asks_again_after_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
-    desk, view = Desk(world), asked(world, wallet, 40_000)
-    desk.yes(view.subject.request_id)
+    handler, view = Terminal(world), asked(world, wallet, 40_000)
+    handler.yes(view.subject.request_id)
     assert decision(world, view) is Decision.APPROVE
     world.propose_policy("node0", SMALL.replace("    unlocked: true\n", ""))
     world.run(ms=1_000)
     assert decision(world, view) is Decision.ASK
     with pytest.raises(AuthenticationError, match="each time"):
-        desk.yes(view.subject.request_id)
+        handler.yes(view.subject.request_id)
     world.answer("node0", Answer(view.subject.request_id, True))
     assert decision(world, view) is Decision.APPROVE
 
@@ -116,9 +118,9 @@ def test_nothing_else_of_the_owners_goes_by_a_token(world: PolicedWorld) -> None
     world.propose(charter)
     subject = digest(encode(charter))
     assert world.run(lambda: all(world.node(name).plan(subject) for name in world.node_names))
-    desk = Desk(world)
+    handler = Terminal(world)
     with pytest.raises(AuthenticationError, match="each time"):
-        desk.yes(subject)
+        handler.yes(subject)
     for do, more in {
         "confirm-clock": {},
         "thaw": {"wallet": "savings"},
@@ -127,23 +129,23 @@ def test_nothing_else_of_the_owners_goes_by_a_token(world: PolicedWorld) -> None
         "end-quarantine": {"peer": ""},
     }.items():
         with pytest.raises(AuthenticationError):
-            desk.say(do, **more)
+            handler.send(do, **more)
 
 
 def test_a_lock_the_time_and_a_restart_end_it(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
     view = asked(world, wallet, 40_000)
-    late, locked, restarted = Desk(world), Desk(world), Desk(world)
+    late, locked, restarted = Terminal(world), Terminal(world), Terminal(world)
     locked.sessions.handle({"do": "lock"}, world.now, b"")
     restarted.token = os.urandom(32)
-    for desk in (locked, restarted):
+    for handler in (locked, restarted):
         with pytest.raises(AuthenticationError, match="locked"):
-            desk.yes(view.subject.request_id)
+            handler.yes(view.subject.request_id)
     request = {"do": "answer", "id": view.subject.request_id.hex(), "yes": True, "token": late.token.hex()}
     after = Now(world.now.wall_ms + LIFE_MS, world.now.monotonic_ms + LIFE_MS)
     with pytest.raises(AuthenticationError, match="locked"):
-        late.desk.handle(request, after, world.entropy())
-    fresh = NodeDesk(world.node("node0"), b"", world.watch.judges["node0"])
+        late.handler.handle(request, after, world.entropy())
+    fresh = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
     with pytest.raises(AuthenticationError, match="locked"):
         fresh.handle(request, world.now, world.entropy())
     assert decision(world, view) is Decision.ASK

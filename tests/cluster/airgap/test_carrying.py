@@ -26,7 +26,7 @@ ANSWER = Path("answer.bundle")
 
 
 @pytest.fixture(autouse=True)
-def _desk(tmp_path, monkeypatch):
+def _handler(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("TERM", "xterm")
     Path("in").write_bytes(BUNDLE)

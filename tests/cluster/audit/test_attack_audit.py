@@ -20,19 +20,27 @@ from worlds.wrong_clocks import WrongClocks
 
 from assent.cli.audit import _chain, _transcript
 from assent.cli.commands import run
-from cluster.audit.messages import Letters
-from cluster.audit.record_logs import Chain, ChainFile, Entry
+from cluster.audit.messages import Messages
+from cluster.audit.record_logs import ChainFile, Entry, RecordLog
 from cluster.audit.report import Result
 from cluster.audit.run import Run, SpokenFile
 from cluster.audit.spending import every_budget
 from cluster.devices.client_views import SigningView
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.messages.codec import BadLetter, Mouth, decode, encode, open_inner, open_letter, seal_letter
+from cluster.messages.codec import (
+    BadMessage,
+    MessageSigner,
+    decode,
+    encode,
+    open_inner,
+    open_message,
+    seal_message,
+)
 from cluster.messages.drills import DrillNonces, DrillOrder
-from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedLetter
+from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedMessage
 from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
 from cluster.records.drills import DrillSigned
-from cluster.records.journal import AnswerKept, RosterKept, note, read
+from cluster.records.journal import AnswerRecord, RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Record
 from cluster.requests.drills import challenge, round_id
 from cluster.roster.roster import Roster
@@ -78,48 +86,48 @@ def heard(place: Path, kind: Kind) -> list[Frame]:
     ]
     whole = []
     for frame in frames:
-        with contextlib.suppress(BadLetter):  # the weather of a run alters some
-            if open_letter(frame.letter, frame.signature, COORD.public).header.kind is kind:
+        with contextlib.suppress(BadMessage):  # the weather of a run alters some
+            if open_message(frame.letter, frame.signature, COORD.public).header.kind is kind:
                 whole.append(frame)
     return whole
 
 
-def told(place: Path, frame: Frame, signed: SignedLetter) -> None:
+def told(place: Path, frame: Frame, signed: SignedMessage) -> None:
     """One letter more stands in somebody's transcript."""
     file = next(place.glob("*.transcript"))
     more = replace(frame, letter=signed.letter, signature=signed.signature)
     file.write_bytes(file.read_bytes() + frame_bytes(more))
 
 
-def test_letters_within_letters_are_not_followed_without_end() -> None:
+def test_messages_within_messages_are_not_followed_without_end() -> None:
     """Each would be read, verified and hashed again inside the one around it: a megabyte took seven seconds."""
     world = PolicedWorld("")
-    mouth = Mouth(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
     hello = Hello(PROTOCOL_VERSION, (), NO_ID, 0, NO_ID, 0, ())
-    inner = mouth.say(Kind.HELLO, NO_ID, hello, expires_at_ms=1)
+    inner = message_signer.send(Kind.HELLO, NO_ID, hello, expires_at_ms=1)
     for _ in range(20):
-        order = Order((OrderEntry(inner, SignedLetter(b"", bytes(64))),))
-        inner = mouth.say(Kind.ORDER, NO_ID, order, expires_at_ms=1)
-    letters = Letters(world.roster)
-    letters.take(inner, "here")
-    assert (len(letters.orders), letters.worthless, letters.heads) == (1, 1, [])
+        order = Order((OrderEntry(inner, SignedMessage(b"", bytes(64))),))
+        inner = message_signer.send(Kind.ORDER, NO_ID, order, expires_at_ms=1)
+    messages = Messages(world.roster)
+    messages.take(inner, "here")
+    assert (len(messages.orders), messages.worthless, messages.heads) == (1, 1, [])
 
 
 def test_nobodys_transcript_says_when_another_spoke_last() -> None:
     world = PolicedWorld("")
     coordinator, node = (world.seats[name].identity for name in ("coord", "node0"))
-    mouth = Mouth(coordinator, world.roster.cluster_id, b"boot" * 4)
+    message_signer = MessageSigner(coordinator, world.roster.cluster_id, b"boot" * 4)
     hello = Hello(PROTOCOL_VERSION, (), NO_ID, 0, NO_ID, 5_000, ())
-    said = mouth.say(Kind.HELLO, node.public, hello, expires_at_ms=1)
+    said = message_signer.send(Kind.HELLO, node.public, hello, expires_at_ms=1)
     frame = Frame(9_000_000, False, coordinator.public, node.public, said.letter, said.signature)
-    letters = Letters(world.roster)
-    letters.hear("an evil node's", [frame, replace(frame, at_ms=1)])
-    assert letters.last_said_ms == {(coordinator.public, b"boot" * 4): 5_000}
+    messages = Messages(world.roster)
+    messages.receive("an evil node's", [frame, replace(frame, at_ms=1)])
+    assert messages.last_said_ms == {(coordinator.public, b"boot" * 4): 5_000}
 
 
 def test_nobody_brings_a_roster_of_their_own(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def newer(records: list[Record]) -> list[Record]:
-        kept = next(body for body in map(read, records) if isinstance(body, RosterKept))
+        kept = next(body for body in map(read, records) if isinstance(body, RosterRecord))
         roster = decode(kept.roster, Roster)
         without = replace(roster, epoch=roster.epoch + 1, nodes=roster.nodes[:1])
         return [*records, note(replace(kept, roster=encode(without)), NO_WALLET)]
@@ -136,18 +144,18 @@ def test_a_nonce_of_a_drill_under_the_record_of_another(
     world = PolicedWorld("")
     wallets = Run.of(*parts(place), profile_of_texts).wallets
     frame = heard(place, Kind.DRILL_ORDER)[0]
-    letter = open_letter(frame.letter, frame.signature, frame.sender)
-    order, header = letter.body, letter.header
+    message = open_message(frame.letter, frame.signature, frame.sender)
+    order, header = message.body, message.header
     assert isinstance(order, DrillOrder)
     other = unknown_nonce(world)
-    letters = [open_inner(signed, Kind.DRILL_NONCES) for signed in order.signers]
+    messages = [open_inner(signed, Kind.DRILL_NONCES) for signed in order.signers]
     forged = tuple(
-        seal_letter(one.header, replace(one.body, pubnonces=(other,)), EVIL)
+        seal_message(one.header, replace(one.body, pubnonces=(other,)), EVIL)
         if one.header.sender == EVIL.public
         else one.signed
-        for one in letters
+        for one in messages
     )
-    told(place, frame, seal_letter(header, DrillOrder(order.round, forged), COORD))
+    told(place, frame, seal_message(header, DrillOrder(order.round, forged), COORD))
     wallet = wallets[header.wallet_id]
     signers = [
         Signer(wallet.charter.participant(one.header.sender) or 0, nonces.pubnonces)
@@ -187,9 +195,9 @@ def budgets(world: PolicedWorld, wallet: Wallet) -> Result:
     for name in world.node_names:
         entries = tuple(Entry(i, r.wallet_id, read(r)) for i, r in enumerate(world.seats[name].disk))
         public = world.seats[name].identity.public
-        chains.append(Chain(ChainFile(name, ()), public, name, "node", entries, {}, ()))
+        chains.append(RecordLog(ChainFile(name, ()), public, name, "node", entries, {}, ()))
     whole = {wallet.wallet_id: changed(wallet, acked=frozenset(range(wallet.charter.n)))}
-    found = Run(world.roster, tuple(chains), Letters(world.roster), whole, 1, profile_of_texts)
+    found = Run(world.roster, tuple(chains), Messages(world.roster), whole, 1, profile_of_texts)
     found._note_requests()
     return every_budget(found)
 
@@ -218,7 +226,7 @@ def test_one_nodes_word_makes_no_rescue_of_what_the_wallet_spent() -> None:
     wallet = world.make_wallet()
     world.stop("node2")
     views = sent(world, wallet, *"abcd")
-    yes = [AnswerKept(0, v.subject.request_id, v.subject.spend_id, True, 0, False) for v in views]
+    yes = [AnswerRecord(0, v.subject.request_id, v.subject.spend_id, True, 0, False) for v in views]
     disk = world.seats["node0"].disk
     disk[:] = [note(one, wallet.wallet_id) for one in yes] + disk
     said = [finding.text for finding in budgets(world, wallet).findings]

@@ -18,7 +18,7 @@ from cluster.audit import Run
 from cluster.audit.budget_model import Spend, at_most, part_of, places
 from cluster.messages.transcripts import TRANSCRIPT_HEAD
 from cluster.records.journal import (
-    SignedKept,
+    SignedRecord,
     read,
 )
 from cluster.records.log import Record
@@ -118,7 +118,7 @@ def test_what_peers_wrote_down_shows_a_chain_cut_off(place: Path, capsys: pytest
     """Without any transcript: nodes keep each other's heads beside what they sign together."""
 
     def before_the_last_signed(records: list[Record]) -> list[Record]:
-        signed = [i for i, record in enumerate(records) if isinstance(read(record), SignedKept)]
+        signed = [i for i, record in enumerate(records) if isinstance(read(record), SignedRecord)]
         return records[: signed[-3]]
 
     rewritten(place, "node0", before_the_last_signed)

@@ -16,11 +16,11 @@ from worlds.tampering import TAMPERED, without
 from worlds.world import TestIdentity
 
 from cluster.audit.ends import _Written
-from cluster.messages.codec import Mouth, header_of, open_letter, seal_letter
-from cluster.messages.kinds import Final, Kind, NodeStatus, SignedLetter, Status
+from cluster.messages.codec import MessageSigner, header_of, open_message, seal_message
+from cluster.messages.kinds import Final, Kind, NodeStatus, SignedMessage, Status
 from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
-from cluster.records.clocks import BootKept, RecoveredKept
-from cluster.records.journal import FinalKept, RequestKept, note, read
+from cluster.records.clocks import BootRecord, RecoveredRecord
+from cluster.records.journal import FinalRecord, RequestRecord, note, read
 from cluster.records.log import Record
 from cluster.storage.reading import read_chain
 
@@ -101,9 +101,9 @@ def test_nothing_is_forgiven_to_nodes(place: Path, capsys: pytest.CaptureFixture
         rewritten(place, name, lambda _, kept=kept: kept)  # type: ignore[misc]
 
 
-@pytest.mark.parametrize("kind", [FinalKept, RequestKept])
+@pytest.mark.parametrize("kind", [FinalRecord, RequestRecord])
 def test_what_it_told_since_must_stand_in_its_records(
-    kind: type[FinalKept | RequestKept], place: Path, capsys: pytest.CaptureFixture[str]
+    kind: type[FinalRecord | RequestRecord], place: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     rewritten(place, "coord", without(kind))
     code, outcomes, said = audited(files(place), capsys)
@@ -114,27 +114,27 @@ def test_what_it_told_since_must_stand_in_its_records(
 def test_who_does_not_say_that_it_was_rebuilt_is_accused(
     place: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    rewritten(place, "coord", without(RecoveredKept))
+    rewritten(place, "coord", without(RecoveredRecord))
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N5"]) == (8, "violated")
     assert ANEW not in said
 
 
-def after(kind: type[BootKept] | None) -> Edit:
+def after(kind: type[BootRecord] | None) -> Edit:
     """A claim that the chain begins anew: at its start, or after its first start."""
 
     def edit(records: list[Record]) -> list[Record]:
-        claim = note(RecoveredKept(read(records[0]).at_ms, confirmed=False))
+        claim = note(RecoveredRecord(read(records[0]).at_ms, confirmed=False))
         at = 1 if kind is None else next(i for i, r in enumerate(records) if isinstance(read(r), kind)) + 1
         return [*records[:at], claim, *records[at:]]
 
     return edit
 
 
-@pytest.mark.parametrize("where", [None, BootKept])
+@pytest.mark.parametrize("where", [None, BootRecord])
 @pytest.mark.parametrize("name", ["coord", "node0"])
 def test_a_claim_to_be_rebuilt_explains_nothing_that_is_still_there(
-    where: type[BootKept] | None, name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    where: type[BootRecord] | None, name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run_in(SEED, tmp_path, lies=False)
     rewritten(tmp_path, name, after(where))
@@ -159,7 +159,7 @@ def test_who_throws_everything_away_and_claims_to_be_rebuilt_is_never_cleared(
 
 def final_before_the_loss(place: Path, by: str) -> Frame:
     """The first ending that the coordinator told this machine, in a life that its records do not know."""
-    boots = {body.boot_id for body in map(read, records_of(place, "coord")) if isinstance(body, BootKept)}
+    boots = {body.boot_id for body in map(read, records_of(place, "coord")) if isinstance(body, BootRecord)}
     for frame in read_transcript((place / f"{by}.transcript").read_bytes()).frames:
         header = header_of(frame.letter)
         if (header.kind, frame.sender) == (Kind.FINAL, COORD.public) and header.boot_id not in boots:
@@ -170,10 +170,10 @@ def final_before_the_loss(place: Path, by: str) -> Frame:
 def test_a_lie_needs_no_records(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A transaction that does not verify was never an end, whatever was lost since."""
     frame, file = final_before_the_loss(place, "node0"), place / "node0.transcript"
-    letter = open_letter(frame.letter, frame.signature, COORD.public)
-    assert isinstance(letter.body, Final)
-    body = replace(letter.body, transaction=b"?" + letter.body.transaction)
-    lie = seal_letter(letter.header, body, COORD)
+    message = open_message(frame.letter, frame.signature, COORD.public)
+    assert isinstance(message.body, Final)
+    body = replace(message.body, transaction=b"?" + message.body.transaction)
+    lie = seal_message(message.header, body, COORD)
     more = frame_bytes(replace(frame, letter=lie.letter, signature=lie.signature))
     file.write_bytes(file.read_bytes() + more)
     code, outcomes, said = audited(files(place), capsys)
@@ -192,15 +192,15 @@ def test_an_end_that_no_database_holds_is_named(place: Path, capsys: pytest.Capt
 
 def test_a_clients_question_about_wallets_is_no_request() -> None:
     """It has an id of its own, which stands in no record."""
-    mouth = Mouth(COORD, bytes(32), bytes(16))
-    held = SignedLetter(b"what a node holds", bytes(64))
+    message_signer = MessageSigner(COORD, bytes(32), bytes(16))
+    held = SignedMessage(b"what a node holds", bytes(64))
 
-    def told(state: str, heard: SignedLetter | None) -> str:
+    def told(state: str, heard: SignedMessage | None) -> str:
         nodes = (NodeStatus(bytes(32), "online", None, heard=heard),)
-        said = mouth.say(
+        said = message_signer.send(
             Kind.STATUS, bytes(32), Status(state, (), nodes), request_id=b"q" * 32, expires_at_ms=1
         )
-        return _Written.of([]).lacks(open_letter(said.letter, said.signature, COORD.public))
+        return _Written.of([]).lacks(open_message(said.letter, said.signature, COORD.public))
 
     assert told("running", held) == ""
     assert "running, and has no record of it" in told("running", None)  # a wallet that nobody proposed
@@ -209,7 +209,7 @@ def test_a_clients_question_about_wallets_is_no_request() -> None:
 
 def is_final_of(record: Record, request_id: bytes) -> bool:
     body = read(record)
-    return isinstance(body, FinalKept) and body.request_id == request_id
+    return isinstance(body, FinalRecord) and body.request_id == request_id
 
 
 def unseen(said: str) -> int:

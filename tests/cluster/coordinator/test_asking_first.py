@@ -12,10 +12,10 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.asking import PATIENCE_MS
 from cluster.coordinator.news import GATHER_MS, RUN
-from cluster.messages.codec import Mouth, open_letter
+from cluster.messages.codec import MessageSigner, open_message
 from cluster.messages.kinds import Decision, Final, Kind, Propose
 from cluster.node.ticket import State
-from cluster.records.journal import JudgedKept, read
+from cluster.records.journal import JudgedRecord, read
 from cluster.wallets.wallet import Wallet
 
 
@@ -39,7 +39,7 @@ class Asked(World):
         """How many letters of a kind the coordinator sent to a node."""
         coord, node = self.seats["coord"], self.seats[name].identity.public
         return sum(
-            open_letter(one.letter, one.signature, coord.identity.public).header.kind is kind
+            open_message(one.letter, one.signature, coord.identity.public).header.kind is kind
             for one in coord.said
             if one.addressee == node
         )
@@ -73,7 +73,7 @@ def test_who_is_not_needed_hears_of_the_payment_and_says_nothing(paid: tuple[Ask
     said = len(world.seats[spare].said)
     request_id, _ = pay(world, wallet, "second")
     kinds = [
-        open_letter(o.letter, o.signature, world.seats[spare].identity.public).header.kind
+        open_message(o.letter, o.signature, world.seats[spare].identity.public).header.kind
         for o in world.seats[spare].said[said:]
     ]
     assert not {Kind.VERDICT, Kind.NONCES} & set(kinds)
@@ -81,7 +81,7 @@ def test_who_is_not_needed_hears_of_the_payment_and_says_nothing(paid: tuple[Ask
     assert trace.state is State.FINAL
     assert trace.decision is Decision.APPROVE
     assert any(
-        isinstance(e := read(r), JudgedKept) and e.request_id == request_id for r in world.seats[spare].disk
+        isinstance(e := read(r), JudgedRecord) and e.request_id == request_id for r in world.seats[spare].disk
     )
 
 
@@ -108,7 +108,7 @@ def test_it_has_heard_of_the_whole_run_before_it_judges_the_next(paid):
     ids = run_of(world, wallet, RUN + 2)
     world.minds[next(name for name in world.node_names if name != spare)] = Decision.REFUSE
     ids.append(pay(world, wallet, "next")[0])
-    judged = [e.request_id for e in map(read, world.seats[spare].disk) if isinstance(e, JudgedKept)]
+    judged = [e.request_id for e in map(read, world.seats[spare].disk) if isinstance(e, JudgedRecord)]
     assert judged[1:] == ids
 
 
@@ -161,15 +161,17 @@ def test_an_end_that_is_a_lie_costs_no_verdict(paid: tuple[Asked, Wallet, str]) 
     world.stop("coord")
     view = world.request(wallet, payment(wallet, label="second"))
     request = view.request
-    mouth = Mouth(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
     ids = {"wallet_id": wallet.wallet_id, "request_id": view.subject.request_id}
     node, said = world.seats[spare], len(world.seats[spare].said)
     for kind, body in ((Kind.FINAL, Final(((bytes(64),),), (0, 1), b"no")), (Kind.PROPOSE, Propose(request))):
-        letter = mouth.say(kind, node.identity.public, body, expires_at_ms=world.now.wall_ms + 60_000, **ids)
+        message = message_signer.send(
+            kind, node.identity.public, body, expires_at_ms=world.now.wall_ms + 60_000, **ids
+        )
         coord = world.seats["coord"].identity.public
-        step = world.node(spare).receive(coord, letter.letter, letter.signature, world.now, world.entropy())
+        step = world.node(spare).receive(coord, message.letter, message.signature, world.now, world.entropy())
         world.perform(spare, step)
-    kinds = [open_letter(o.letter, o.signature, node.identity.public).header.kind for o in node.said[said:]]
+    kinds = [open_message(o.letter, o.signature, node.identity.public).header.kind for o in node.said[said:]]
     assert kinds[:2] == [Kind.VERDICT, Kind.NONCES]
     assert world.node(spare).signing.tickets.whole[view.subject.request_id].state is State.OPEN
 
@@ -205,7 +207,7 @@ def test_who_cannot_listen_just_then_hears_of_the_payment_later(
     assert tickets.trace(request_id).state is State.FINAL
 
 
-def test_a_letter_just_before_its_patience_ends_does_not_make_it_spin(
+def test_a_message_just_before_its_patience_ends_does_not_make_it_spin(
     paid: tuple[Asked, Wallet, str],
 ) -> None:
     world, wallet, _ = paid

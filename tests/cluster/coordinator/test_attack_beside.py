@@ -29,7 +29,7 @@ from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
 from cluster.errors import Waiting
 from cluster.machine.step import Outgoing, Step
-from cluster.messages.codec import open_letter
+from cluster.messages.codec import open_message
 from cluster.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
 from cluster.messages.kinds import (
     NO_ID,
@@ -43,7 +43,7 @@ from cluster.messages.kinds import (
 )
 from cluster.node.owner_commands import Answer
 from cluster.process import device_connection as client_line
-from cluster.process.device_connection import PersonLine
+from cluster.process.device_connection import PersonConnection
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import read
 from cluster.requests.drills import copy_digest
@@ -80,7 +80,7 @@ def lying(world: World, lie: Lie) -> None:
             return [] if envelope.kind in {Kind.PROPOSE, Kind.ORDER, Kind.NONCE_REQUEST} else [envelope]
         if envelope.kind is not Kind.STATUS:
             return [envelope]
-        said = open_letter(envelope.letter, envelope.signature, world.seats["coord"].identity.public).body
+        said = open_message(envelope.letter, envelope.signature, world.seats["coord"].identity.public).body
         assert isinstance(said, Status)
         false = lie(world, said)
         return [resigned(world, envelope, state=false.state, codes=false.codes, nodes=false.nodes)]
@@ -212,8 +212,8 @@ def test_where_each_coordinator_rejects_another_request_the_client_asks_them_wit
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.kind is Kind.STATUS and envelope.addressee == "client":
             public = world.seats[envelope.sender].identity.public
-            letter = open_letter(envelope.letter, envelope.signature, public)
-            if letter.header.request_id in rejected[envelope.sender]:
+            message = open_message(envelope.letter, envelope.signature, public)
+            if message.header.request_id in rejected[envelope.sender]:
                 return [resigned(world, envelope, state="rejected", codes=("request-unknown",))]
         return [envelope]
 
@@ -276,8 +276,8 @@ def test_that_a_far_coordinator_carries_a_request_is_heard_though_the_client_tur
             envelope.delay_ms = 1_500
         if envelope.kind is Kind.STATUS and envelope.addressee == "client":
             public = world.seats[envelope.sender].identity.public
-            letter = open_letter(envelope.letter, envelope.signature, public)
-            if letter.header.request_id == rejects[envelope.sender]:
+            message = open_message(envelope.letter, envelope.signature, public)
+            if message.header.request_id == rejects[envelope.sender]:
                 lie = resigned(world, envelope, state="rejected", codes=("request-unknown",))
                 lie.delay_ms = envelope.delay_ms
                 return [lie]
@@ -420,22 +420,22 @@ def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
     assert world.run(lambda: view.subject.request_id in ann.views, ms=5_000)
 
 
-class Line(PersonLine):
+class Line(PersonConnection):
     """A person's lines to the coordinators of a world."""
 
     def __init__(self, world: World, name: str, datadir: Path) -> None:
         self._world, self._name = world, name
-        self.place = DataDir(datadir, "regtest")
-        self.place.path.mkdir(mode=0o700, exist_ok=True)
+        self.datadir = DataDir(datadir, "regtest")
+        self.datadir.path.mkdir(mode=0o700, exist_ok=True)
         self.person = self._machine = world.person(name)
         self._entries = {entry.identity: entry for entry in world.roster.coordinators}
         self._endpoints = dict.fromkeys(self._entries, Connected())
 
     def far(self, coordinator: bytes, ms: int) -> None:
         """The line to this one stands only after this time."""
-        self._endpoints[coordinator] = Dialled(self._world, ms)
+        self._endpoints[coordinator] = Scripted(self._world, ms)
 
-    def say(self, step: Step) -> None:
+    def send(self, step: Step) -> None:
         self._world.perform(self._name, step)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
@@ -452,7 +452,7 @@ class Connected(NodeEndpoint):
         return True
 
 
-class Dialled(Connected):
+class Scripted(Connected):
     """A line whose handshake takes its time."""
 
     def __init__(self, world: World, ms: int) -> None:
@@ -633,11 +633,11 @@ def test_whoever_has_the_request_of_a_drill_spoils_it_at_no_other() -> None:
         for number in range(3):
             propose = DrillPropose(view.request, number)
             said = [evil.tell(node, Kind.DRILL_PROPOSE, propose, **about) for node in world.node_names]
-            order = DrillOrder(number, tuple(letter.signed for [letter] in said[:2]))
+            order = DrillOrder(number, tuple(message.signed for [message] in said[:2]))
             for node in world.node_names[:2]:
                 told = evil.tell(node, Kind.DRILL_ORDER, order, **about)
                 answered += sum(
-                    bool(letter.body.psigs) for letter in told if isinstance(letter.body, DrillPsigs)
+                    bool(message.body.psigs) for message in told if isinstance(message.body, DrillPsigs)
                 )
         for node in world.node_names:
             evil.tell(node, Kind.DRILL_FINAL, DrillFinal((), (), ()), **about)

@@ -17,7 +17,7 @@ from cluster.coordinator.sessions import MAX_HELD_SESSIONS, Sessions
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Mouth, encode, header_of, open_letter, seal_letter
+from cluster.messages.codec import MessageSigner, encode, header_of, open_message, seal_message
 from cluster.messages.hello import RESTART_EVERY_MS
 from cluster.messages.kinds import (
     NO_ID,
@@ -32,7 +32,7 @@ from cluster.messages.kinds import (
     HeldWalletId,
     KeygenRequest,
     Kind,
-    SignedLetter,
+    SignedMessage,
     SignerPart,
 )
 from cluster.node.owner_commands import AddressesUsed, Answer
@@ -58,7 +58,7 @@ def far(wallet: Wallet, index: int) -> bytes:
 
 def tell(
     world: World,
-    mouth: Mouth,
+    message_signer: MessageSigner,
     name: str,
     kind: Kind,
     body: Body,
@@ -67,7 +67,7 @@ def tell(
     session_id: bytes = NO_ID,
 ) -> None:
     """A node says to the coordinator what it claims to hold of a request."""
-    signed = mouth.say(
+    signed = message_signer.send(
         kind,
         world.seats["coord"].identity.public,
         body,
@@ -112,22 +112,22 @@ def test_a_proposal_under_a_wallets_own_id_does_not_keep_the_wallet_out() -> Non
     wallet = world.make_wallet()
     kept = next(iter(world.coordinator.keygen.makings.values()))
     evil = world.seats["node0"].identity
-    mouth = Mouth(evil, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(evil, world.roster.cluster_id, b"evil" * 4)
     for name in world.node_names:
         world.stop(name)
     lose(world)
 
     def says(kind: Kind, body: Body) -> None:
         public = world.seats["coord"].identity.public
-        signed = mouth.say(
+        signed = message_signer.send(
             kind, public, body, wallet_id=wallet.wallet_id, expires_at_ms=world.now.wall_ms + 1_000
         )
         world.deliver(Envelope("node0", "coord", signed.letter, signed.signature))
 
     spec = next(one for one in SCHEMES if one.startswith("musig2 ")).partition(" ")[2]
     forged = replace(kept.charter, scheme="musig2", spec=spec, favourite=(0, 1))
-    stolen = Mouth(world.seats["client"].identity, world.roster.cluster_id, b"them" * 4)
-    proposal = stolen.say(
+    stolen = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, b"them" * 4)
+    proposal = stolen.send(
         Kind.KEYGEN_REQUEST,
         world.seats["coord"].identity.public,
         KeygenRequest(encode(forged)),
@@ -160,7 +160,7 @@ def test_ends_that_finish_nothing_are_looked_at_so_often_and_no_more() -> None:
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
     world.run(ms=2_000)
-    node = Mouth(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
+    node = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
     false = HeldFinal(((b"\x01" * 64,),), (0, 1))
     for _ in range(MAX_TOLD + 10):
         tell(world, node, "node1", Kind.HELD_FINAL, false, view)
@@ -180,7 +180,7 @@ def test_no_part_of_a_session_is_waited_for_where_nobody_signs_last() -> None:
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
     world.run(ms=2_000)
-    node = Mouth(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
+    node = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
     subject, signers = view.subject, []
     for i in (0, 1):  # its own part is genuine, in a session that it made up
         vault = world.node(f"node{i}")._vault
@@ -216,13 +216,13 @@ def test_a_late_answer_that_is_repeated_is_looked_at_once(monkeypatch: pytest.Mo
     world.request(wallet, payment(wallet))
     assert world.run(lambda: bool(looked))
     name, identity = late[0].sender, world.seats[late[0].sender].identity
-    letter = open_letter(late[0].letter, late[0].signature, identity.public)
+    message = open_message(late[0].letter, late[0].signature, identity.public)
     looked.clear()
     for sequence in range(20):
-        header = replace(letter.header, boot_id=b"again" + bytes(11), sequence=sequence + 1)
-        again = seal_letter(header, letter.body, identity)
+        header = replace(message.header, boot_id=b"again" + bytes(11), sequence=sequence + 1)
+        again = seal_message(header, message.body, identity)
         world.deliver(Envelope(name, "coord", again.letter, again.signature))
-    assert looked.count(letter.header.session_id) == 1
+    assert looked.count(message.header.session_id) == 1
 
 
 def test_what_a_coordinator_asks_for_again_and_again_it_is_given_once_in_a_while() -> None:
@@ -234,7 +234,7 @@ def test_what_a_coordinator_asks_for_again_and_again_it_is_given_once_in_a_while
 
     def given() -> list[Kind]:
         ask = HeldAsk((wallet.wallet_id,) * 8, (view.subject.request_id,) * 8)
-        return [letter.header.kind for letter in evil.tell("node1", Kind.HELD_ASK, ask)]
+        return [message.header.kind for message in evil.tell("node1", Kind.HELD_ASK, ask)]
 
     assert given() == [Kind.HELD_WALLET, Kind.HELD_REQUEST]
     assert [given() for _ in range(20)] == [[]] * 20
@@ -279,8 +279,8 @@ def test_a_coordinator_that_always_starts_is_not_told_everything_each_time() -> 
     node = world.seats["node1"].identity.public
 
     def told(life: int) -> bool:
-        mouth = Mouth(coordinator, world.roster.cluster_id, bytes([life]) * 16)
-        hello = mouth.say(Kind.HELLO, node, greeting, expires_at_ms=world.now.wall_ms + 1_000)
+        message_signer = MessageSigner(coordinator, world.roster.cluster_id, bytes([life]) * 16)
+        hello = message_signer.send(Kind.HELLO, node, greeting, expires_at_ms=world.now.wall_ms + 1_000)
         said = len(world.seats["node1"].said)
         world.deliver(Envelope("coord", "node1", hello.letter, hello.signature))
         return any(header_of(one.letter).kind is Kind.HELD_LIST for one in world.seats["node1"].said[said:])
@@ -300,9 +300,11 @@ class Forger:
         for name in self.world.node_names:
             self.world.stop(name)
         lose(self.world)
-        self.mouth = Mouth(self.world.seats["node0"].identity, self.world.roster.cluster_id, b"evil" * 4)
+        self.message_signer = MessageSigner(
+            self.world.seats["node0"].identity, self.world.roster.cluster_id, b"evil" * 4
+        )
 
-    def offers(self, charter: Charter, acks: tuple[bytes, ...], *request: SignedLetter) -> bool:
+    def offers(self, charter: Charter, acks: tuple[bytes, ...], *request: SignedMessage) -> bool:
         """Whether the coordinator takes it."""
         descriptor = public_wallet(charter, main_key(charter), {}).descriptor().encode()
         held = HeldWallet(encode(charter), descriptor, acks, request)
@@ -310,17 +312,21 @@ class Forger:
         for kind, body in ((Kind.HELD_LIST, lists), (Kind.HELD_WALLET, held)):
             coordinator = self.world.seats["coord"].identity.public
             until_ms = self.world.now.wall_ms + 1_000
-            signed = self.mouth.say(
+            signed = self.message_signer.send(
                 kind, coordinator, body, wallet_id=self.wallet.wallet_id, expires_at_ms=until_ms
             )
             self.world.deliver(Envelope("node0", "coord", signed.letter, signed.signature))
         return self.wallet.wallet_id in self.world.coordinator.keygen.wallets
 
-    def proposed(self, charter: Charter, by: str) -> SignedLetter:
+    def proposed(self, charter: Charter, by: str) -> SignedMessage:
         """That somebody wants this wallet."""
-        mouth = Mouth(self.world.seats[by].identity, self.world.roster.cluster_id, b"them" * 4)
+        message_signer = MessageSigner(
+            self.world.seats[by].identity, self.world.roster.cluster_id, b"them" * 4
+        )
         coordinator, body = self.world.seats["coord"].identity.public, KeygenRequest(encode(charter))
-        return mouth.say(Kind.KEYGEN_REQUEST, coordinator, body, expires_at_ms=self.world.now.wall_ms + 1_000)
+        return message_signer.send(
+            Kind.KEYGEN_REQUEST, coordinator, body, expires_at_ms=self.world.now.wall_ms + 1_000
+        )
 
     @property
     def tree(self) -> Charter:
@@ -363,7 +369,7 @@ def test_a_request_that_has_expired_comes_back_by_no_node() -> None:
         world.stop(name)
     lose(world)
     world.advance(REQUEST_LIFE_MS + 1)
-    node = Mouth(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
+    node = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
     lists = HeldList((HeldWalletId(wallet.wallet_id, 0, 0),), (view.subject.request_id,))
     ticket = HeldRequest(view.request)
     world.coordinator.keygen.wallets[wallet.wallet_id] = wallet.with_acks()
@@ -385,7 +391,7 @@ def test_of_all_the_sessions_that_a_node_tells_the_newest_few_are_kept(
     view = world.request(wallet, core.commit(wallet, payment(wallet), (0, 1, 2)))
     world.run(ms=2_000)
     node, subject = world.seats["node1"].identity, view.subject
-    mouth = Mouth(node, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(node, world.roster.cluster_id, b"evil" * 4)
 
     def nonces(i: int) -> Signer:
         asked = (wallet, subject.route.name, subject.request_id, subject.count, subject.fixed_tasks)
@@ -402,7 +408,7 @@ def test_of_all_the_sessions_that_a_node_tells_the_newest_few_are_kept(
             for one in signers
         )
         told.append(subject.session_id(signers))
-        tell(world, mouth, "node1", Kind.HELD_PARTS, HeldParts(parts), view, session_id=told[-1])
+        tell(world, message_signer, "node1", Kind.HELD_PARTS, HeldParts(parts), view, session_id=told[-1])
     assert codes(world) == set()
     job = world.coordinator.signing.jobs.whole[subject.request_id]
     assert list(job.held[node.public]) == told[-MAX_HELD_SESSIONS:]
@@ -424,10 +430,10 @@ def test_a_false_part_of_a_session_is_never_put_together_with_the_others(
         if envelope.kind is not Kind.HELD_PARTS or envelope.sender != "node1":
             return [envelope]
         seat = world.seats["node1"]
-        letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
-        assert isinstance(letter.body, HeldParts)
-        false = tuple(replace(part, psigs=part.psigs[::-1]) for part in letter.body.signers)
-        signed = seal_letter(letter.header, HeldParts(false), seat.identity)
+        message = open_message(envelope.letter, envelope.signature, seat.identity.public)
+        assert isinstance(message.body, HeldParts)
+        false = tuple(replace(part, psigs=part.psigs[::-1]) for part in message.body.signers)
+        signed = seal_message(message.header, HeldParts(false), seat.identity)
         return [Envelope("node1", envelope.addressee, signed.letter, signed.signature)]
 
     world.hook = hook

@@ -9,10 +9,17 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import Mouth, encode
+from cluster.messages.codec import MessageSigner, encode
 from cluster.messages.kinds import HeldList, HeldWallet, HeldWalletId, Kind
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import CopyConfirmed, RosterKept, UsedKept, WalletComplete, WalletKept, note
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import (
+    CopyConfirmed,
+    RosterRecord,
+    UsedRecord,
+    WalletComplete,
+    WalletRecord,
+    note,
+)
 from cluster.wallets.wallet import Wallet, known_keys
 
 
@@ -23,10 +30,10 @@ def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) ->
     assert vault is not None
     again = vault.recover(wallet.charter, wallet.recovery_data, known_keys({}))
     records = [
-        note(RosterKept(at_ms, encode(world.roster))),
-        note(RecoveredKept(at_ms, confirmed=False)),
+        note(RosterRecord(at_ms, encode(world.roster))),
+        note(RecoveredRecord(at_ms, confirmed=False)),
         note(
-            WalletKept(
+            WalletRecord(
                 at_ms, encode(wallet.charter), vault.seal(wallet_id, wallet.recovery_data, world.entropy())
             ),
             wallet_id,
@@ -34,7 +41,7 @@ def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) ->
         note(CopyConfirmed(at_ms, vault.acknowledge(again, world.entropy())), wallet_id),
     ]
     records += [note(WalletComplete(at_ms, acks), wallet_id)] if acks else []
-    records += [note(UsedKept(at_ms, 0, 0), wallet_id)]
+    records += [note(UsedRecord(at_ms, 0, 0), wallet_id)]
     world.stop(name)
     seat.disk = records
     world.restart(name)
@@ -42,12 +49,12 @@ def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) ->
 
 def brings(world: World, name: str, *wallets: Wallet) -> None:
     """A node says that it holds these, and hands them in when it is asked, without any proof."""
-    mouth = Mouth(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
     for wallet in wallets:
         lists = HeldList((HeldWalletId(wallet.wallet_id, 0, 0),), ())
         held = HeldWallet(encode(wallet.charter), wallet.recovery_data, (), ())
         for kind, body in ((Kind.HELD_LIST, lists), (Kind.HELD_WALLET, held)):
-            signed = mouth.say(
+            signed = message_signer.send(
                 kind,
                 world.seats["coord"].identity.public,
                 body,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Decision, Kind, Request
 
 
@@ -27,7 +27,7 @@ def test_a_request_outlives_its_coordinator_though_a_lie_bears_its_id() -> None:
     request_id = world.request(wallet, payment(wallet)).subject.request_id
     world.run(ms=3_000)
     spare, other = world.seats["spare"], world.seats["other"].identity
-    lie = Mouth(other, world.roster.cluster_id, b"life" * 4).say(
+    lie = MessageSigner(other, world.roster.cluster_id, b"life" * 4).send(
         Kind.REQUEST,
         spare.identity.public,
         Request(payment(wallet, label="lie"), "", bytes(32), None, ""),

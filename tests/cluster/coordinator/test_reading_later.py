@@ -6,8 +6,8 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.coordinator.signing import LOOK_EVERY_MS
-from cluster.messages.codec import Mouth, open_letter
-from cluster.messages.kinds import Kind, Request, SignedLetter, Status
+from cluster.messages.codec import MessageSigner, open_message
+from cluster.messages.kinds import Kind, Request, SignedMessage, Status
 from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
@@ -21,11 +21,11 @@ class TwoClients(World):
 
 def signed(
     world: World, wallet: Wallet, label: str, *, request_id: bytes = b"", by: str = "client"
-) -> SignedLetter:
+) -> SignedMessage:
     """A client's request; under an id that is not its own it makes no sense."""
     client, coord = (world.seats[name].identity for name in (by, "coord"))
     body = Request(payment(wallet, label=label), "", tagged_hash("n", label.encode()), None, "")
-    return Mouth(client, world.roster.cluster_id, b"life" * 4).say(
+    return MessageSigner(client, world.roster.cluster_id, b"life" * 4).send(
         Kind.REQUEST,
         coord.public,
         body,
@@ -35,21 +35,21 @@ def signed(
     )
 
 
-def deliver(world: World, request: SignedLetter, *, by: str = "client") -> list[Kind]:
+def deliver(world: World, request: SignedMessage, *, by: str = "client") -> list[Kind]:
     """Give it to the coordinator; what that says at once."""
     seat = world.seats["coord"]
     before = len(seat.said)
     sender = world.seats[by].identity.public
     step = world.coordinator.receive(sender, request.letter, request.signature, world.now, world.entropy())
     world.perform("coord", step)
-    return [open_letter(o.letter, o.signature, seat.identity.public).header.kind for o in seat.said[before:]]
+    return [open_message(o.letter, o.signature, seat.identity.public).header.kind for o in seat.said[before:]]
 
 
 def told(world: World) -> Status:
     """What the coordinator said to the client last."""
     seat, client = world.seats["coord"], world.seats["client"].identity.public
     newest = next(o for o in reversed(seat.said) if o.addressee == client)
-    status = open_letter(newest.letter, newest.signature, seat.identity.public).body
+    status = open_message(newest.letter, newest.signature, seat.identity.public).body
     assert isinstance(status, Status)
     return status
 

@@ -17,7 +17,7 @@ from worlds.world import World
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Answer
 from cluster.wallets.wallet import Wallet
@@ -51,9 +51,9 @@ def test_two_coordinators_do_not_greet_each_other_for_ever() -> None:
     hello = next(
         one for one in world.seats["coord"].said if Envelope("coord", "", one.letter, b"").kind is Kind.HELLO
     )
-    letter = open_letter(hello.letter, hello.signature, world.seats["coord"].identity.public)
-    header = msgspec.structs.replace(letter.header, addressee=public, boot_id=b"evil" * 4)
-    signed = seal_letter(header, letter.body, world.seats["coord"].identity)
+    message = open_message(hello.letter, hello.signature, world.seats["coord"].identity.public)
+    header = msgspec.structs.replace(message.header, addressee=public, boot_id=b"evil" * 4)
+    signed = seal_message(header, message.body, world.seats["coord"].identity)
     between: list[Envelope] = []
 
     def hook(envelope: Envelope) -> list[Envelope]:

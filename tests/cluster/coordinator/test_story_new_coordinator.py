@@ -20,9 +20,9 @@ from cluster.coordinator import held_wallets
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
 from cluster.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
-from cluster.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedLetter
+from cluster.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedMessage
 from cluster.node.owner_commands import Answer, CopyShown
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import describe
@@ -208,9 +208,9 @@ def test_addresses_that_t_nodes_have_seen_used_count_and_what_one_says_does_not(
     def hook(envelope: Envelope) -> Iterable[Envelope]:
         if envelope.kind is Kind.HELD_LIST and envelope.sender == "node0":
             seat = world.seats["node0"]
-            letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
+            message = open_message(envelope.letter, envelope.signature, seat.identity.public)
             lie = HeldList((HeldWalletId(wallet.wallet_id, 2**31 - 1, 2**31 - 1),), ())
-            signed = seal_letter(letter.header, lie, seat.identity)
+            signed = seal_message(message.header, lie, seat.identity)
             return [Envelope("node0", envelope.addressee, signed.letter, signed.signature, 1)]
         return [envelope]
 
@@ -233,7 +233,9 @@ class Flood:
     def __init__(self) -> None:
         self.world = World()
         self.wallet: Wallet = self.world.make_wallet()
-        self.mouth = Mouth(self.world.seats["node0"].identity, self.world.roster.cluster_id, b"evil" * 4)
+        self.message_signer = MessageSigner(
+            self.world.seats["node0"].identity, self.world.roster.cluster_id, b"evil" * 4
+        )
         self.world.stop("node0")
         lose(self.world)
         self.world.run(ms=12_000)
@@ -241,7 +243,7 @@ class Flood:
     def says(self, kind: Kind, body: object, **ids: bytes) -> tuple[Outgoing, ...]:
         """What the coordinator answers to one letter of this node."""
         world = self.world
-        signed = self.mouth.say(
+        signed = self.message_signer.send(
             kind,
             world.seats["coord"].identity.public,
             body,  # type: ignore[arg-type]
@@ -251,15 +253,15 @@ class Flood:
         sender = world.seats["node0"].identity.public
         step = world.coordinator.receive(sender, signed.letter, signed.signature, world.now, world.entropy())
         world.perform("coord", step)
-        return step.say
+        return step.send
 
-    def request(self, by: str, label: str, cluster_id: bytes = b"") -> tuple[bytes, SignedLetter]:
+    def request(self, by: str, label: str, cluster_id: bytes = b"") -> tuple[bytes, SignedMessage]:
         """A request, signed by whom you like, for this cluster or another."""
         seat = self.world.seats[by]
         body = Request(payment(self.wallet, label=label), "", tagged_hash("n", label.encode()), None, "")
         request_id = describe(self.wallet, body, seat.identity.public).request_id
-        mouth = Mouth(seat.identity, cluster_id or self.world.roster.cluster_id, b"them" * 4)
-        signed = mouth.say(
+        message_signer = MessageSigner(seat.identity, cluster_id or self.world.roster.cluster_id, b"them" * 4)
+        signed = message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
             body,
@@ -276,9 +278,9 @@ def test_a_flood_of_what_a_node_claims_to_hold_leaves_nothing() -> None:
     for i in range(50):
         ids = tuple(tagged_hash("bogus", bytes([i, j])) for j in range(250))
         flood.says(Kind.HELD_LIST, HeldList((), ids))
-    desk = flood.world.coordinator._rebuilding
-    assert len(desk._asked) <= 4
-    assert sum(len(held.requests) for held in desk._lists.values()) <= 512
+    handler = flood.world.coordinator._rebuilding
+    assert len(handler._asked) <= 4
+    assert sum(len(held.requests) for held in handler._lists.values()) <= 512
     for i in range(20):
         flood.says(
             Kind.HELD_REQUEST, HeldRequest(flood.request("client", f"{i}")[1]), request_id=bytes([i]) * 32
@@ -385,12 +387,12 @@ def test_an_end_that_finishes_nothing_ends_nothing() -> None:
     assert "final-invalid" in codes(flood.world)
 
 
-def test_letters_of_what_is_held_come_from_nodes_only() -> None:
+def test_messages_of_what_is_held_come_from_nodes_only() -> None:
     flood = Flood()
     client = flood.world.seats["client"]
-    mouth = Mouth(client.identity, flood.world.roster.cluster_id, b"them" * 4)
+    message_signer = MessageSigner(client.identity, flood.world.roster.cluster_id, b"them" * 4)
     coordinator = flood.world.seats["coord"].identity.public
-    signed = mouth.say(
+    signed = message_signer.send(
         Kind.HELD_LIST,
         coordinator,
         HeldList((), (b"\x01" * 32,)),

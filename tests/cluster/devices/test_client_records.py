@@ -9,7 +9,7 @@ from worlds.world import World
 
 from cluster.devices.asked import Asked, asked_before
 from cluster.devices.wallet_book import WalletBook
-from cluster.records.journal import ClosedKept, note
+from cluster.records.journal import ClosedRecord, note
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
@@ -74,7 +74,7 @@ def test_a_wallet_is_known_without_reading_any_request(kept: Kept) -> None:
 
 
 def test_how_it_ended_is_told_of_it_alone(kept: Kept) -> None:
-    kept.records.append(note(ClosedKept(4, kept.ids["rent"], "expired"), kept.wallet.wallet_id))
+    kept.records.append(note(ClosedRecord(4, kept.ids["rent"], "expired"), kept.wallet.wallet_id))
     assert [one.closed for one in kept.asked("rent").values()] == ["expired"]
     assert [one.closed for one in kept.asked("wages").values()] == [""]
 

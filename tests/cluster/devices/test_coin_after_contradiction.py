@@ -9,7 +9,7 @@ from worlds.world import World
 from cluster.devices.asked import asked_before
 from cluster.devices.wallet_book import WalletBook
 from cluster.messages.codec import encode
-from cluster.records.journal import CharterKept, ClosedKept, RequestKept, WalletKept, note
+from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, WalletRecord, note
 from cluster.requests import subject
 from taproot import PsbtRefused
 
@@ -32,9 +32,9 @@ def test_what_the_second_reading_refused_does_not_lock_its_coin(
     monkeypatch.setattr(subject, "signing_tasks", second)
     view = world.request(wallet, bad)  # as `assent sign` does: asked, written down, and read again
     assert not view.read_again()
-    bodies = [CharterKept(1, plan.request, exact), WalletKept(1, exact, wallet.recovery_data)]
-    bodies += [RequestKept(2, view.request)]
-    bodies += [ClosedKept(3, view.subject.request_id, "sighash-failed")] if is_closed else []
+    bodies = [CharterRecord(1, plan.request, exact), WalletRecord(1, exact, wallet.recovery_data)]
+    bodies += [RequestRecord(2, view.request)]
+    bodies += [ClosedRecord(3, view.subject.request_id, "sighash-failed")] if is_closed else []
     records = [note(body, wallet.wallet_id) for body in bodies]
     coin = view.subject.spend.inputs[0].outpoint.txid
     [found] = asked_before(records, WalletBook.of(records).by_id, coin).values()

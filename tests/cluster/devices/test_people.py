@@ -9,11 +9,11 @@ from worlds.wire import Envelope, honest, rough
 from worlds.world import Crash, TestIdentity, World
 
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import Letter, Mouth, open_letter
-from cluster.messages.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedLetter, Verdict
+from cluster.messages.codec import Message, MessageSigner, open_message
+from cluster.messages.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedMessage, Verdict
 from cluster.node.owner_commands import Freeze, Thaw
 from cluster.node.people_replies import MAX_WORDS
-from cluster.records.journal import PersonSaidKept, SignedKept, read
+from cluster.records.journal import PersonSaidRecord, SignedRecord, read
 
 
 def test_two_treasurers_say_yes_and_it_is_signed() -> None:
@@ -203,7 +203,7 @@ def test_an_expired_request_cannot_be_answered() -> None:
 
 
 @pytest.mark.slow
-def test_letters_may_be_lost_and_come_twice() -> None:
+def test_messages_may_be_lost_and_come_twice() -> None:
     company = Company()
     company.world.random.seed(2)  # the same weather, whatever was said before
     company.world.hook = rough(company.world.random, lose=0.3, repeat=0.2, alter=0.05, late_ms=300)
@@ -255,7 +255,7 @@ def test_a_word_is_on_the_disk_of_each_node_that_gave_a_receipt() -> None:
     world = company.world
     for name in world.node_names:
         disk, said = world.seats[name].disk, world.seats[name].said
-        kept = [entry for entry in map(read, disk) if isinstance(entry, PersonSaidKept)]
+        kept = [entry for entry in map(read, disk) if isinstance(entry, PersonSaidRecord)]
         assert len(kept) == 1
         receipts = [outgoing for outgoing in said if envelope_kind(outgoing) is Kind.PERSON_RECEIPT]
         assert receipts
@@ -276,7 +276,7 @@ def test_nothing_is_signed_on_what_was_said_before_a_restart_alone_when_it_was_t
         world.restart(name)
     world.says("bob", company.request_id, True)
     assert not company.signed()
-    assert not any(isinstance(read(r), SignedKept) for n in world.node_names for r in world.seats[n].disk)
+    assert not any(isinstance(read(r), SignedRecord) for n in world.node_names for r in world.seats[n].disk)
 
 
 # A hostile coordinator.
@@ -304,14 +304,14 @@ class Liar:
         said_in_ms: int = 0,
         life_ms: int = 3_600_000,
         kind: Kind = Kind.PERSON_SAYS,
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         """What a person signs, or somebody who has no place in the roster."""
         subject = self.company.view.subject
         seat = self.world.seats.get(person)
         identity = seat.identity if seat is not None else TestIdentity(person)
         self.said += 1
         said_at_ms = self.world.now.wall_ms + said_in_ms + self.said
-        return Mouth(identity, cluster_id or self.world.roster.cluster_id, b"boot" * 4).say(
+        return MessageSigner(identity, cluster_id or self.world.roster.cluster_id, b"boot" * 4).send(
             kind,
             self.world.seats["coord"].identity.public,
             PersonSays(spend_id or subject.spend_id, yes, said_at_ms),
@@ -320,7 +320,7 @@ class Liar:
             expires_at_ms=said_at_ms + life_ms,
         )
 
-    def relay(self, word: SignedLetter, request_id: bytes = NO_ID) -> list[Letter]:
+    def relay(self, word: SignedMessage, request_id: bytes = NO_ID) -> list[Message]:
         """Carry it to the first node; what that said."""
         subject = self.company.view.subject
         return self.coordinator.tell(
@@ -342,7 +342,7 @@ class Liar:
 
 def test_a_true_word_by_way_of_a_liar_counts() -> None:
     liar = Liar()
-    assert [letter.header.kind for letter in liar.relay(liar.word("ann"))] == [
+    assert [message.header.kind for message in liar.relay(liar.word("ann"))] == [
         Kind.VERDICT,
         Kind.PERSON_RECEIPT,
     ]
@@ -391,10 +391,10 @@ def test_a_forged_word_is_a_complaint() -> None:
     liar = Liar()
     true = liar.word("ann")
     other = liar.word("ann", yes=False)
-    for forged in (SignedLetter(true.letter, bytes(64)), SignedLetter(true.letter, other.signature)):
+    for forged in (SignedMessage(true.letter, bytes(64)), SignedMessage(true.letter, other.signature)):
         assert liar.relay(forged) == []
         assert liar.complaint() == "letter-signature"
-    assert liar.relay(SignedLetter(b"\xc0" * 1500, bytes(64))) == []
+    assert liar.relay(SignedMessage(b"\xc0" * 1500, bytes(64))) == []
     assert liar.complaint() == "letter-oversize"
 
 
@@ -446,7 +446,7 @@ def test_the_same_word_again_is_answered_and_changes_nothing() -> None:
     liar.relay(word)
     height = liar.world.node("node0").head.height
     for _ in range(5):
-        assert [letter.header.kind for letter in liar.relay(word)] == [Kind.PERSON_RECEIPT]
+        assert [message.header.kind for message in liar.relay(word)] == [Kind.PERSON_RECEIPT]
     assert liar.world.node("node0").head.height == height
 
 
@@ -509,7 +509,7 @@ def test_a_signed_request_goes_on_under_the_words_it_began_with() -> None:
     company.says("bob")
     assert company.signed()
     verdicts = [
-        open_letter(o.letter, o.signature, company.world.seats["node0"].identity.public)
+        open_message(o.letter, o.signature, company.world.seats["node0"].identity.public)
         for o in company.world.seats["node0"].said
         if envelope_kind(o) is Kind.VERDICT
     ]

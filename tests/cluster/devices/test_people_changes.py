@@ -13,7 +13,7 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
 from cluster.devices.person_changes import ChangesSeen, ChangeView
-from cluster.messages.codec import Mouth, open_letter, seal_letter
+from cluster.messages.codec import MessageSigner, open_message, seal_message
 from cluster.messages.kinds import (
     NO_ID,
     Body,
@@ -24,13 +24,13 @@ from cluster.messages.kinds import (
     PolicyEnded,
     PolicyReceipt,
     PolicyRelay,
-    SignedLetter,
+    SignedMessage,
     Status,
     StatusQuery,
 )
 from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS, Pending
-from cluster.records.changes import ChangeAnswered, ConsentKept
+from cluster.records.changes import ChangeAnswered, ConsentRecord
 from cluster.requests.policy_changes import Terms
 
 OTHER = b"\x07" * 32
@@ -76,7 +76,7 @@ def test_a_person_reads_a_change_agrees_and_it_takes_force() -> None:
     view = says(world, pending, True)
     assert (view.state, view.heard) == ("consented", True)
     assert pending.agreed == {world.identity("node0").public, world.identity("ann").public}
-    assert len(world.kept("node0", ConsentKept)) == len(world.kept("ann", ChangeAnswered)) == 1
+    assert len(world.kept("node0", ConsentRecord)) == len(world.kept("ann", ChangeAnswered)) == 1
     assert world.limit() == "50_000sat"
     world.wait(HOUR_MS)
     assert world.limit() == "60_000sat"
@@ -134,11 +134,11 @@ def test_the_record_is_written_before_the_word_leaves() -> None:
     pending = world.loosen(policy=WITH_PEOPLE)
     look(world)
     step = world.person("ann").says_of_change(pending.terms.id, True, world.now, world.entropy())
-    assert [record.kind for record in step.remember] == ["change-answered"]
+    assert [record.kind for record in step.store] == ["change-answered"]
     coord = world.identity("coord").public
-    said = [open_letter(one.letter, one.signature, world.identity("ann").public) for one in step.say]
-    assert PolicyConsent(pending.terms.node, pending.terms.id, True) in [letter.body for letter in said]
-    assert {one.addressee for one in step.say} == {coord}
+    said = [open_message(one.letter, one.signature, world.identity("ann").public) for one in step.send]
+    assert PolicyConsent(pending.terms.node, pending.terms.id, True) in [message.body for message in said]
+    assert {one.addressee for one in step.send} == {coord}
 
 
 def test_a_node_that_is_away_hears_of_it_when_it_comes_back() -> None:
@@ -175,14 +175,14 @@ def test_a_coordinator_that_starts_is_told_again_and_shows_it() -> None:
 def test_a_change_that_ended_is_shown_so_for_a_while() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
-    world.say("node0", pending.terms.id, False)
+    world.send("node0", pending.terms.id, False)
     assert view_of(world, pending).state == "cancelled"
     world.advance(KEPT_MS + 1_000)
     world.restart("ann")
     assert look(world).listed == ()
 
 
-def test_letters_may_be_lost() -> None:
+def test_messages_may_be_lost() -> None:
     world = ChangingWorld(WITH_PEOPLE, seed=3)
     pending = world.loosen(policy=WITH_PEOPLE)
     people = {"ann", "coord"}
@@ -220,18 +220,18 @@ class Evil:
 
     def tell(self, kind: Kind, body: Body, request_id: bytes = NO_ID) -> None:
         coord, ann = self.world.identity("coord"), self.world.identity("ann").public
-        letter = self.world.letter(coord, kind, body, to="ann")
-        opened = open_letter(letter.letter, letter.signature, coord.public)
+        message = self.world.letter(coord, kind, body, to="ann")
+        opened = open_message(message.letter, message.signature, coord.public)
         assert opened.header.addressee == ann
         if request_id != NO_ID:
-            letter = seal_letter(replace(opened.header, request_id=request_id), body, coord)
-        self.world.hand_over("ann", coord, letter)
+            message = seal_message(replace(opened.header, request_id=request_id), body, coord)
+        self.world.hand_over("ann", coord, message)
 
     def carry(self, author: str, kind: Kind, body: Body) -> None:
         self.relay(kind, self.world.letter(self.world.identity(author), kind, body))
 
-    def relay(self, kind: Kind, letter: SignedLetter) -> None:
-        self.tell(Kind.POLICY_RELAY, PolicyRelay(int(kind), letter))
+    def relay(self, kind: Kind, message: SignedMessage) -> None:
+        self.tell(Kind.POLICY_RELAY, PolicyRelay(int(kind), message))
 
     def list(self, *changes: tuple[PolicyChange, str]) -> None:
         entries = [self.entry(change, author) for change, author in changes]
@@ -303,7 +303,7 @@ def test_an_altered_announcement_is_nobodys() -> None:
     evil = Evil()
     evil.list((evil.true, "node0"))
     good = evil.world.letter(evil.world.identity("node0"), Kind.POLICY_CHANGE, evil.true)
-    evil.relay(Kind.POLICY_CHANGE, SignedLetter(good.letter.replace(b"60_000", b"50_001"), good.signature))
+    evil.relay(Kind.POLICY_CHANGE, SignedMessage(good.letter.replace(b"60_000", b"50_001"), good.signature))
     assert (evil.trouble, evil.seen.views) == ("letter-signature", {})
     evil.relay(Kind.POLICY_ENDED, good)
     assert evil.trouble == "letter-kind"
@@ -316,15 +316,15 @@ def test_an_announcement_of_another_cluster_is_not_read() -> None:
     evil.list((evil.true, "node0"))
     node0 = evil.world.identity("node0")
     good = evil.world.letter(node0, Kind.POLICY_CHANGE, evil.true)
-    header = open_letter(good.letter, good.signature, node0.public).header
-    evil.relay(Kind.POLICY_CHANGE, seal_letter(replace(header, cluster_id=OTHER), evil.true, node0))
+    header = open_message(good.letter, good.signature, node0.public).header
+    evil.relay(Kind.POLICY_CHANGE, seal_message(replace(header, cluster_id=OTHER), evil.true, node0))
     assert (evil.trouble, evil.seen.views) == ("letter-cluster", {})
 
 
 def test_an_old_announcement_is_not_shown_after_the_change_ended() -> None:
     evil = Evil()
     old = evil.world.letter(evil.world.identity("node0"), Kind.POLICY_CHANGE, evil.true)
-    evil.world.say("node0", evil.pending.terms.id, False)
+    evil.world.send("node0", evil.pending.terms.id, False)
     evil.world.advance(HOUR_MS)
     evil.look()
     evil.list((evil.true, "node0"))
@@ -337,7 +337,7 @@ def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
     """Within its quarter of an hour an announcement may be shown after the end; the node itself knows better."""
     evil = Evil()
     world = evil.world
-    world.say("node0", evil.pending.terms.id, False)
+    world.send("node0", evil.pending.terms.id, False)
     evil.list((evil.true, "node0"))
     evil.carry("node0", Kind.POLICY_CHANGE, evil.true)
     world.perform(
@@ -352,18 +352,18 @@ def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
 def test_a_consent_is_good_for_one_change_only() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
-    letters: list[Envelope] = []
+    messages: list[Envelope] = []
 
     def keep(envelope: Envelope) -> list[Envelope]:
         if (envelope.sender, envelope.kind) == ("ann", Kind.POLICY_CONSENT):
-            letters.append(envelope)
+            messages.append(envelope)
         return [envelope]
 
     world.hook = keep
     says(world, pending, True)
-    world.say("node0", pending.terms.id, False)
+    world.send("node0", pending.terms.id, False)
     again = world.loosen(policy=WITH_PEOPLE)
-    consent = SignedLetter(letters[0].letter, letters[0].signature)
+    consent = SignedMessage(messages[0].letter, messages[0].signature)
     world.relay("node0", consent)
     world.hand_over("coord", world.identity("ann"), consent)
     world.wait(2 * HOUR_MS)
@@ -424,14 +424,16 @@ def test_of_each_node_only_so_many_are_looked_at_and_only_so_many_at_once() -> N
 def asked(world: ChangingWorld, want: str, request_id: bytes = NO_ID) -> list[Body]:
     """What the coordinator answers a person at once."""
     ann, coord = world.identity("ann"), world.identity("coord").public
-    letter = world.letter(ann, Kind.STATUS_QUERY, StatusQuery(want))
+    message = world.letter(ann, Kind.STATUS_QUERY, StatusQuery(want))
     if request_id != NO_ID:
-        header = open_letter(letter.letter, letter.signature, ann.public).header
-        letter = seal_letter(replace(header, request_id=request_id), StatusQuery(want), ann)
-    step = world.coordinator.receive(ann.public, letter.letter, letter.signature, world.now, world.entropy())
+        header = open_message(message.letter, message.signature, ann.public).header
+        message = seal_message(replace(header, request_id=request_id), StatusQuery(want), ann)
+    step = world.coordinator.receive(
+        ann.public, message.letter, message.signature, world.now, world.entropy()
+    )
     world.perform("coord", step)
-    opened = [(one.addressee, open_letter(one.letter, one.signature, coord)) for one in step.say]
-    return [letter.body for to, letter in opened if to == ann.public]
+    opened = [(one.addressee, open_message(one.letter, one.signature, coord)) for one in step.send]
+    return [message.body for to, message in opened if to == ann.public]
 
 
 def test_a_node_that_floods_a_coordinator_makes_its_own_announcements_be_forgotten() -> None:
@@ -463,9 +465,9 @@ def test_a_node_that_floods_a_coordinator_makes_its_own_announcements_be_forgott
 
 
 def announce(world: ChangingWorld, author: TestIdentity, body: PolicyChange, wallet_id: bytes) -> None:
-    letter = world.letter(author, Kind.POLICY_CHANGE, body, wallet_id=wallet_id)
+    message = world.letter(author, Kind.POLICY_CHANGE, body, wallet_id=wallet_id)
     step = world.coordinator.receive(
-        author.public, letter.letter, letter.signature, world.now, world.entropy()
+        author.public, message.letter, message.signature, world.now, world.entropy()
     )
     world.perform("coord", step)
 
@@ -475,13 +477,13 @@ def test_an_announcement_claims_no_more_than_a_quarter_of_an_hour() -> None:
     world.loosen(policy=WITH_PEOPLE)
     true, node1 = world.heard("node1").change, world.identity("node1")
     world.stop("node0")
-    letter = Mouth(node1, world.roster.cluster_id, b"long" * 4).say(
+    message = MessageSigner(node1, world.roster.cluster_id, b"long" * 4).send(
         Kind.POLICY_CHANGE,
         world.identity("coord").public,
         true,
         expires_at_ms=world.now.wall_ms + 1000 * HOUR_MS,
     )
-    world.hand_over("coord", node1, letter)
+    world.hand_over("coord", node1, message)
     [listed] = asked(world, "changes")
     assert isinstance(listed, ChangeList)
     assert len(listed.changes) == 2

@@ -14,7 +14,7 @@ from worlds.world import World
 from cluster.coordinator.people import MAX_WORDS
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
-from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
 from cluster.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -28,7 +28,7 @@ from cluster.messages.kinds import (
     PersonReceipt,
     PersonSays,
     Propose,
-    SignedLetter,
+    SignedMessage,
     Status,
     StatusQuery,
     WalletShown,
@@ -49,7 +49,9 @@ class Stage:
         self.view: SigningView = self.world.request(self.wallet, payment(self.wallet, script=STRANGER))
         self.world.run(ms=3_000)
         self.request_id = self.view.subject.request_id
-        self.evil = Mouth(self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4)
+        self.evil = MessageSigner(
+            self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
+        )
 
     @property
     def ann(self) -> Person:
@@ -58,7 +60,7 @@ class Stage:
     def tell(self, kind: Kind, body: Body, *, wallet_id: bytes = NO_ID, request_id: bytes = NO_ID) -> None:
         """Say one letter to ann under the coordinator's key."""
         world = self.world
-        signed = self.evil.say(
+        signed = self.evil.send(
             kind,
             world.seats["ann"].identity.public,
             body,
@@ -150,10 +152,10 @@ def test_a_known_wallet_is_never_replaced_and_indexes_are_bounded(fresh: Stage) 
 def test_a_request_that_no_client_signed_is_not_read(fresh: Stage) -> None:
     fresh.tell(Kind.WALLET_SHOWN, fresh.shown(), wallet_id=fresh.wallet.wallet_id)
     world = fresh.world
-    inner = open_letter(
+    inner = open_message(
         fresh.view.request.letter, fresh.view.request.signature, world.seats["client"].identity.public
     )
-    by_coordinator = seal_letter(
+    by_coordinator = seal_message(
         replace(inner.header, sender=world.seats["coord"].identity.public),
         inner.body,
         world.seats["coord"].identity,
@@ -161,12 +163,12 @@ def test_a_request_that_no_client_signed_is_not_read(fresh: Stage) -> None:
     fresh.tell(Kind.PROPOSE, Propose(by_coordinator), request_id=fresh.request_id)
     assert fresh.ann.unread[fresh.request_id] == "request-stranger"
     fresh.ann.unread.clear()
-    forged = SignedLetter(fresh.view.request.letter, bytes(64))
+    forged = SignedMessage(fresh.view.request.letter, bytes(64))
     fresh.tell(Kind.PROPOSE, Propose(forged), request_id=fresh.request_id)
     assert fresh.ann.trouble.startswith("letter-signature")
     fresh.tell(Kind.PROPOSE, Propose(fresh.view.request), request_id=OTHER)
     assert fresh.ann.trouble.startswith("request-id")
-    other = seal_letter(replace(inner.header, request_id=OTHER), inner.body, world.seats["client"].identity)
+    other = seal_message(replace(inner.header, request_id=OTHER), inner.body, world.seats["client"].identity)
     fresh.tell(Kind.PROPOSE, Propose(other), request_id=OTHER)
     assert fresh.ann.unread[OTHER] == "request-id"
     assert not fresh.ann.views
@@ -184,7 +186,7 @@ def test_a_receipt_counts_only_with_its_nodes_signature_and_about_my_word(fresh:
         body = PersonReceipt(view.subject.spend_id, me, True, said_at_ms)
         seat = world.seats[by].identity
         about = changes.pop("request_id", fresh.request_id)
-        signed = Mouth(seat, world.roster.cluster_id, b"node" * 4).say(
+        signed = MessageSigner(seat, world.roster.cluster_id, b"node" * 4).send(
             Kind.PERSON_RECEIPT,
             world.seats["coord"].identity.public,
             replace(body, **changes),
@@ -274,7 +276,7 @@ class Crowd:
         self.world.run(ms=3_000)
         self.said = 0
 
-    def say(self, person: str = "ann", *, yes: bool = True, **changes: Any) -> Status | None:
+    def send(self, person: str = "ann", *, yes: bool = True, **changes: Any) -> Status | None:
         """One word of a person, at once; what the coordinator answered them."""
         world, subject = self.world, self.view.subject
         seat = world.seats[person]
@@ -283,7 +285,7 @@ class Crowd:
         life_ms = changes.pop("life_ms", 3_600_000)
         body = PersonSays(changes.pop("spend_id", subject.spend_id), yes, said_at_ms)
         about = {"wallet_id": subject.wallet.wallet_id, "request_id": subject.request_id} | changes
-        signed = Mouth(seat.identity, world.roster.cluster_id, b"many" * 4).say(
+        signed = MessageSigner(seat.identity, world.roster.cluster_id, b"many" * 4).send(
             Kind.PERSON_SAYS,
             world.seats["coord"].identity.public,
             body,
@@ -292,17 +294,17 @@ class Crowd:
         )
         return self.hand(person, signed)
 
-    def hand(self, person: str, signed: SignedLetter) -> Status | None:
+    def hand(self, person: str, signed: SignedMessage) -> Status | None:
         world = self.world
         seat, coordinator = world.seats[person], world.seats["coord"].identity.public
         step = world.coordinator.receive(
             seat.identity.public, signed.letter, signed.signature, world.now, world.entropy()
         )
         world.perform("coord", step)
-        for outgoing in step.say:
-            letter = open_letter(outgoing.letter, outgoing.signature, coordinator)
-            if outgoing.addressee == seat.identity.public and isinstance(letter.body, Status):
-                return letter.body
+        for outgoing in step.send:
+            message = open_message(outgoing.letter, outgoing.signature, coordinator)
+            if outgoing.addressee == seat.identity.public and isinstance(message.body, Status):
+                return message.body
         return None
 
     def kept(self) -> int:
@@ -322,7 +324,7 @@ class Crowd:
 )
 def test_the_coordinator_tells_a_person_what_no_node_would_take(changes: dict[str, Any], code: str) -> None:
     crowd = Crowd()
-    status = crowd.say(**changes)
+    status = crowd.send(**changes)
     assert status is not None
     assert (status.state, status.codes) == ("rejected", (code,))
     assert crowd.kept() == 0
@@ -331,11 +333,11 @@ def test_the_coordinator_tells_a_person_what_no_node_would_take(changes: dict[st
 def test_a_flood_of_words_is_bounded_at_the_coordinator_too() -> None:
     crowd = Crowd()
     for _ in range(MAX_WORDS + 10):
-        status = crowd.say()
+        status = crowd.send()
     assert status is not None
     assert status.codes == ("person-too-often",)
     assert crowd.kept() == MAX_WORDS
-    taken = crowd.say(yes=False)
+    taken = crowd.send(yes=False)
     assert taken is not None
     assert taken.state != "rejected"
     assert crowd.kept() == MAX_WORDS + 1
@@ -344,15 +346,15 @@ def test_a_flood_of_words_is_bounded_at_the_coordinator_too() -> None:
 def test_nobody_but_a_person_says_such_a_thing() -> None:
     crowd = Crowd()
     for name in ("client", "node0"):
-        assert crowd.say(name) is None
+        assert crowd.send(name) is None
     world = crowd.world
     codes = {code for _, code in world.coordinator.complaints.counts}
     assert codes == {"letter-role"}
-    ann = Mouth(world.seats["ann"].identity, world.roster.cluster_id, b"asks" * 4)
-    request = ann.say(
+    ann = MessageSigner(world.seats["ann"].identity, world.roster.cluster_id, b"asks" * 4)
+    request = ann.send(
         Kind.REQUEST,
         world.seats["coord"].identity.public,
-        open_letter(
+        open_message(
             crowd.view.request.letter, crowd.view.request.signature, world.seats["client"].identity.public
         ).body,
         wallet_id=crowd.wallet.wallet_id,
@@ -363,23 +365,23 @@ def test_nobody_but_a_person_says_such_a_thing() -> None:
     assert len(world.coordinator.complaints.counts) == 3
 
 
-def test_the_very_same_letter_may_come_again_and_an_old_one_changes_nothing() -> None:
+def test_the_very_same_message_may_come_again_and_an_old_one_changes_nothing() -> None:
     crowd = Crowd()
-    crowd.say(yes=False, said_at_ms=crowd.world.now.wall_ms)
+    crowd.send(yes=False, said_at_ms=crowd.world.now.wall_ms)
     assert crowd.kept() == 1
-    crowd.say(said_at_ms=crowd.world.now.wall_ms - 5)
+    crowd.send(said_at_ms=crowd.world.now.wall_ms - 5)
     assert crowd.kept() == 1
     world = crowd.world
     world.restart("coord")
-    crowd.say(said_at_ms=world.now.wall_ms - 5)
+    crowd.send(said_at_ms=world.now.wall_ms - 5)
     assert crowd.kept() == 1
 
 
 def test_a_question_about_nothing_is_answered_so() -> None:
     crowd = Crowd()
     world = crowd.world
-    ann = Mouth(world.seats["ann"].identity, world.roster.cluster_id, b"asks" * 4)
-    asked = ann.say(
+    ann = MessageSigner(world.seats["ann"].identity, world.roster.cluster_id, b"asks" * 4)
+    asked = ann.send(
         Kind.STATUS_QUERY,
         world.seats["coord"].identity.public,
         StatusQuery("request"),
@@ -397,7 +399,7 @@ def test_words_of_an_ended_request_are_forgotten() -> None:
     for name in ("ann", "bob"):
         world.says(name, crowd.view.subject.request_id, True)
     assert world.run(lambda: crowd.view.final is not None)
-    status = crowd.say("tom")
+    status = crowd.send("tom")
     assert status is not None
     assert status.state == "final"
     assert world.coordinator.people.busy

@@ -17,7 +17,14 @@ from cluster.machine.step import Step
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Kind
 from cluster.process.party import opened
-from cluster.records.journal import CharterKept, ClosedKept, RequestKept, RosterKept, WalletKept, read
+from cluster.records.journal import (
+    CharterRecord,
+    ClosedRecord,
+    RequestRecord,
+    RosterRecord,
+    WalletRecord,
+    read,
+)
 from cluster.requests import subject
 from cluster.storage.datadir import DataDir
 from taproot import PsbtRefused
@@ -89,11 +96,11 @@ def test_the_command_ends_as_if_it_had_been_read_twice_at_first(
     monkeypatch.chdir(tmp_path)
     home = Home.make(tmp_path, FRIENDS)
     [plan] = home.world.client.keygen.values()
-    exact, place = encode(plan.charter), DataDir(tmp_path / "client", "regtest")
-    with opened(place) as party:
-        party.remember(RosterKept(1, encode(home.world.roster)))
-        wallet = (CharterKept(1, plan.request, exact), WalletKept(1, exact, home.wallet.recovery_data))
-        party.remember(*wallet, wallet_id=home.wallet.wallet_id)
+    exact, datadir = encode(plan.charter), DataDir(tmp_path / "client", "regtest")
+    with opened(datadir) as party:
+        party.append_records(RosterRecord(1, encode(home.world.roster)))
+        wallet = (CharterRecord(1, plan.request, exact), WalletRecord(1, exact, home.wallet.recovery_data))
+        party.append_records(*wallet, wallet_id=home.wallet.wallet_id)
     Path("spend.psbt").write_bytes(payment(home.wallet))
     second.contradicts = True
     capsys.readouterr()
@@ -101,8 +108,8 @@ def test_the_command_ends_as_if_it_had_been_read_twice_at_first(
         run(["sign", "spend.psbt", "--timeout", "1s", "--datadir", "client", *PASS]) == UsageError.exit_code
     )
     assert "spend.psbt: input 0: two libraries differ on what is to be signed" in capsys.readouterr().err
-    with opened(place) as party:
+    with opened(datadir) as party:
         asked, closed = [read(record) for record in party.records][-2:]
-    assert isinstance(asked, RequestKept)
-    assert isinstance(closed, ClosedKept)
+    assert isinstance(asked, RequestRecord)
+    assert isinstance(closed, ClosedRecord)
     assert closed.code == "sighash-disagreement"

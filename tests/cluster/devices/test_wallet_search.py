@@ -18,7 +18,7 @@ from cluster.devices.taking import called, lacks, taken, unmistakable
 from cluster.devices.wallet_book import WalletBook, full_name
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Letter, decode, encode, open_letter
+from cluster.messages.codec import Message, decode, encode, open_message
 from cluster.messages.kinds import Kind, Status, WalletShown
 from cluster.node.plans import Plans
 from cluster.wallets.backup import Backup, BackupError
@@ -143,7 +143,9 @@ def test_an_old_word_of_nodes_counts_for_nothing() -> None:
 
 
 def _body(world: World, envelope: Envelope) -> Status:
-    body = open_letter(envelope.letter, envelope.signature, world.seats[envelope.sender].identity.public).body
+    body = open_message(
+        envelope.letter, envelope.signature, world.seats[envelope.sender].identity.public
+    ).body
     assert isinstance(body, Status)
     return body
 
@@ -302,9 +304,9 @@ def test_a_coordinator_of_the_first_release_does_not_know_the_question(
 ) -> None:
     """It takes it for one about a request, as it takes an empty question to a node for none."""
 
-    def query(coordinator: Coordinator, letter: Letter, turn: Turn) -> None:
-        if not coordinator.keygen.query(letter, turn):
-            coordinator.signing.query(letter, turn)
+    def query(coordinator: Coordinator, message: Message, turn: Turn) -> None:
+        if not coordinator.keygen.query(message, turn):
+            coordinator.signing.query(message, turn)
 
     world = Clients()
     world.make_wallet()

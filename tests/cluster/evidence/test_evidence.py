@@ -17,14 +17,14 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from assent.cli.commands import _assent, run
-from cluster.admin.evidence import EvidenceDesk, Held
+from cluster.admin.evidence import EvidenceHandler, Held
 from cluster.devices.client_views import SigningView
 from cluster.evidence.file import EvidenceError, read_evidence, write_evidence
 from cluster.evidence.proof import FORKED, Evidence, NotProven, prove
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import encode, open_inner, seal_letter
-from cluster.messages.kinds import Kind, OrderEntry, SignedLetter
-from cluster.records.journal import ComplaintKept, read
+from cluster.messages.codec import encode, open_inner, seal_message
+from cluster.messages.kinds import Kind, OrderEntry, SignedMessage
+from cluster.records.journal import ComplaintRecord, read
 from cluster.roster.file import write_roster_file
 from cluster.wallets.backup import Backup, backup_of
 from cluster.wallets.wallet import Wallet
@@ -51,9 +51,9 @@ class Trial:
         self.said += [Outgoing(public, one.letter, one.signature) for one in kept]
         return kept
 
-    def letters(self, *kinds: Kind) -> list[SignedLetter]:
+    def letters(self, *kinds: Kind) -> list[SignedMessage]:
         """All letters of these kinds that were said of the request."""
-        found = [SignedLetter(one.letter, one.signature) for one in self.said]
+        found = [SignedMessage(one.letter, one.signature) for one in self.said]
         return [one for one in dict.fromkeys(found) if open_inner(one, *Kind).header.kind in kinds]
 
     @property
@@ -62,20 +62,20 @@ class Trial:
         acks = tuple(making.acks[i] for i in range(making.charter.n))
         return backup_of(encode(self.world.roster), self.wallet, making.exact, acks)
 
-    def desk(self, name: str) -> EvidenceDesk:
+    def handler(self, name: str) -> EvidenceHandler:
         """What a machine's owner is shown."""
         held = Held(self.wallet, self.backup)
-        return EvidenceDesk(lambda: self.world.seats[name].disk, self.world.roster, lambda wallet_id: held)
+        return EvidenceHandler(lambda: self.world.seats[name].disk, self.world.roster, lambda wallet_id: held)
 
     def exported(self, name: str = "coord") -> list[Evidence]:
         """Everything that a machine holds letters of."""
-        listed = self.desk(name).handle({})["evidence"]
+        listed = self.handler(name).handle({})["evidence"]
         assert isinstance(listed, list)
-        files = [self.desk(name).handle({"id": one.id})["file"] for one in listed]
+        files = [self.handler(name).handle({"id": one.id})["file"] for one in listed]
         return [read_evidence(str(file).encode()) for file in files]
 
-    def evidence(self, kind: str, *letters: SignedLetter) -> Evidence:
-        return Evidence(kind, self.backup, 0, 0, (self.view.request, *letters))
+    def evidence(self, kind: str, *messages: SignedMessage) -> Evidence:
+        return Evidence(kind, self.backup, 0, 0, (self.view.request, *messages))
 
 
 @pytest.mark.parametrize("deed", [lies, rubbish_nonces, foreign_nonces], ids=lambda deed: deed.__name__)
@@ -98,9 +98,9 @@ def test_wrong_counts_and_two_answers_convict() -> None:
         if envelope.kind is not Kind.PARTIAL_SIGNATURES:
             return [envelope]
         seat = world.seats[envelope.sender]
-        letter = open_inner(SignedLetter(envelope.letter, envelope.signature), *Kind)
-        header = replace(letter.header, sequence=letter.header.sequence + 1)
-        second = seal_letter(header, replace(letter.body, psigs=(b"\x02" * 32,)), seat.identity)
+        message = open_inner(SignedMessage(envelope.letter, envelope.signature), *Kind)
+        header = replace(message.header, sequence=message.header.sequence + 1)
+        second = seal_message(header, replace(message.body, psigs=(b"\x02" * 32,)), seat.identity)
         return [envelope, Envelope(envelope.sender, "coord", second.letter, second.signature, 2)]
 
     for deed, code in ((too_many, "psig-count"), (twice, "psig-twice")):
@@ -122,9 +122,9 @@ def test_an_order_with_an_altered_entry_convicts_the_coordinator() -> None:
     class Lying(Trial):
         def hook(self, envelope: Envelope) -> Iterable[Envelope]:
             if envelope.kind is Kind.ORDER and envelope.addressee == "node0":
-                body = open_inner(SignedLetter(envelope.letter, envelope.signature), *Kind).body
+                body = open_inner(SignedMessage(envelope.letter, envelope.signature), *Kind).body
                 first, second = body.entries  # type: ignore[union-attr]
-                bad = SignedLetter(first.nonces.letter, bytes(64))
+                bad = SignedMessage(first.nonces.letter, bytes(64))
                 return [resigned(self.world, envelope, entries=(OrderEntry(first.verdict, bad), second))]
             return super().hook(envelope)
 
@@ -166,24 +166,24 @@ def test_records_that_fork_convict_and_those_that_grow_do_not() -> None:
     acks = tuple(making.acks[i] for i in range(3))
     held = Held(wallet, backup_of(encode(world.roster), wallet, making.exact, acks))
 
-    def statements(*names: str) -> list[SignedLetter]:
-        said = [SignedLetter(one.letter, one.signature) for name in names for one in world.seats[name].said]
+    def statements(*names: str) -> list[SignedMessage]:
+        said = [SignedMessage(one.letter, one.signature) for name in names for one in world.seats[name].said]
         kinds = {Kind.HEARTBEAT, Kind.VERDICT}
         return [one for one in dict.fromkeys(said) if open_inner(one, *Kind).header.kind in kinds]
 
-    def verdicts(letters: list[SignedLetter]) -> set[str]:
-        pairs = [(one, two) for one in letters for two in letters if one != two]
+    def verdicts(messages: list[SignedMessage]) -> set[str]:
+        pairs = [(one, two) for one in messages for two in messages if one != two]
         return {convicts(Evidence(FORKED, held.backup, 0, 0, pair)) for pair in pairs}
 
     assert verdicts(statements("node0")) == {"", "node0"}
     assert verdicts(statements("node1", "node2")[-60:]) == {""}
     for name in ("node1", "node2"):
-        desk = EvidenceDesk(lambda: world.seats[name].disk, world.roster, lambda wallet_id: held)  # noqa: B023
-        listed = desk.handle({})["evidence"]
+        handler = EvidenceHandler(lambda: world.seats[name].disk, world.roster, lambda wallet_id: held)  # noqa: B023
+        listed = handler.handle({})["evidence"]
         assert isinstance(listed, list)
         assert listed
         for one in listed:
-            proof = read_evidence(str(desk.handle({"id": one.id})["file"]).encode())
+            proof = read_evidence(str(handler.handle({"id": one.id})["file"]).encode())
             assert (proof.kind, convicts(proof)) == (FORKED, "node0")
 
 
@@ -220,7 +220,7 @@ def convicts(evidence: Evidence) -> str:
 @pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(data=st.data())
-def test_no_mixture_of_honest_letters_convicts_anybody(honest: Trial, data: st.DataObject) -> None:
+def test_no_mixture_of_honest_messages_convicts_anybody(honest: Trial, data: st.DataObject) -> None:
     kinds = (
         Kind.PARTIAL_SIGNATURES,
         Kind.NONCES,
@@ -238,7 +238,7 @@ def test_no_mixture_of_honest_letters_convicts_anybody(honest: Trial, data: st.D
 
 
 @pytest.mark.slow
-def test_letters_of_two_requests_do_not_mix(honest: Trial) -> None:
+def test_messages_of_two_requests_do_not_mix(honest: Trial) -> None:
     """Everything that two honest sessions said, under one request: nobody is convicted."""
     world = honest.world
     view = world.request(honest.wallet, payment(honest.wallet, label="second"))
@@ -251,7 +251,7 @@ def test_letters_of_two_requests_do_not_mix(honest: Trial) -> None:
             assert convicts(Evidence(kind, honest.backup, 0, 0, (request, *both))) == ""
 
 
-def test_a_lie_is_no_proof_against_anybody_else_and_with_altered_letters_no_proof_at_all(
+def test_a_lie_is_no_proof_against_anybody_else_and_with_altered_messages_no_proof_at_all(
     other: Trial,
 ) -> None:
     [evidence] = other.exported()
@@ -259,11 +259,11 @@ def test_a_lie_is_no_proof_against_anybody_else_and_with_altered_letters_no_proo
     for place in range(len(evidence.letters)):
         without = (*evidence.letters[:place], *evidence.letters[place + 1 :])
         assert convicts(replace(evidence, letters=without)) in {"", "node2"}
-        letter = evidence.letters[place]
-        for at in (0, 40, 120, len(letter.letter) - 1):
-            flipped = bytearray(letter.letter)
+        message = evidence.letters[place]
+        for at in (0, 40, 120, len(message.letter) - 1):
+            flipped = bytearray(message.letter)
             flipped[at] ^= 1
-            changed = SignedLetter(bytes(flipped), letter.signature)
+            changed = SignedMessage(bytes(flipped), message.signature)
             swapped = (*evidence.letters[:place], changed, *evidence.letters[place + 1 :])
             assert convicts(replace(evidence, letters=swapped)) == ""
 
@@ -333,7 +333,7 @@ def test_what_is_held_is_bounded_and_each_is_written_once() -> None:
     trial = Trial({"node1": lies})
     coordinator = trial.world.seats["coord"]
     kept = [read(record) for record in coordinator.disk]
-    written = [entry for entry in kept if isinstance(entry, ComplaintKept)]
+    written = [entry for entry in kept if isinstance(entry, ComplaintRecord)]
     assert len(written) == 1
     psig = trial.letters(Kind.PARTIAL_SIGNATURES)
     for _ in range(20):

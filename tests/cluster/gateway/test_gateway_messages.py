@@ -9,13 +9,13 @@ from dataclasses import dataclass
 
 import pytest
 from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatus
-from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, dial, enter, until
+from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, enter, open_gateway, until
 
 from cluster.errors import ConfigError
-from cluster.gateway.connections import MOST_LETTERS, Lines
-from cluster.gateway.listener import AT_ONCE, Porch
-from cluster.gateway.messages import LetterTalk, Members
-from cluster.gateway.server import MAX_MESSAGE_BYTES, DoorServer
+from cluster.gateway.connections import MOST_MESSAGES, PhoneConnections
+from cluster.gateway.listener import AT_ONCE, Listener
+from cluster.gateway.messages import Members, MessageEndpoint
+from cluster.gateway.server import MAX_MESSAGE_BYTES, GatewayServer
 from cluster.joining.gateway import FLOODED, NOT_KNOWN, REPLACED, answer_to
 from cluster.transport import MAX_LETTER_BYTES, Allowance, Arrived
 from cluster.transport.admission import MOST_UNKNOWN
@@ -26,9 +26,9 @@ from cluster.transport.bucket import DEFAULT_ALLOWANCE
 class Open:
     """An open door, and the coordinator's side of it."""
 
-    server: DoorServer
+    server: GatewayServer
     members: Members
-    lines: Lines
+    lines: PhoneConnections
 
     @property
     def port(self) -> int:
@@ -46,16 +46,16 @@ class Open:
 @contextmanager
 def opened(allowance: Allowance = DEFAULT_ALLOWANCE, **more) -> Iterator[Open]:
     members = Members(COORDINATOR, {HOME.public: "home", PHONE.public: "phone"})
-    lines = Lines()
-    talks = {"/letters": LetterTalk(members, lines, allowance=allowance)}
-    with DoorServer("127.0.0.1", 0, talks=talks, **more) as server:
+    lines = PhoneConnections()
+    talks = {"/letters": MessageEndpoint(members, lines, allowance=allowance)}
+    with GatewayServer("127.0.0.1", 0, talks=talks, **more) as server:
         yield Open(server, members, lines)
     assert server.faults == 0
     lines.close()
 
 
 @pytest.fixture
-def door() -> Iterator[Open]:
+def gateway() -> Iterator[Open]:
     with opened() as found:
         yield found
 
@@ -70,130 +70,130 @@ def code_of(line) -> int:
         return closed.rcvd.code
 
 
-def test_letters_go_both_ways(door: Open) -> None:
-    with enter(door.port) as phone, enter(door.port, HOME) as home:
-        until(lambda: door.there(PHONE, HOME))
+def test_messages_go_both_ways(gateway: Open) -> None:
+    with enter(gateway.port) as phone, enter(gateway.port, HOME) as home:
+        until(lambda: gateway.there(PHONE, HOME))
         phone.send(SIGNATURE + b"letter")
-        assert door.take() == [Arrived(PHONE.public, b"letter", SIGNATURE)]
-        assert door.lines.send(PHONE.public, b"answer", SIGNATURE)
-        assert door.lines.send(HOME.public, b"another", SIGNATURE)
+        assert gateway.take() == [Arrived(PHONE.public, b"letter", SIGNATURE)]
+        assert gateway.lines.send(PHONE.public, b"answer", SIGNATURE)
+        assert gateway.lines.send(HOME.public, b"another", SIGNATURE)
         assert phone.recv(timeout=5) == SIGNATURE + b"answer"
         assert home.recv(timeout=5) == SIGNATURE + b"another"
-    until(lambda: door.there())
-    assert not door.lines.send(PHONE.public, b"answer", SIGNATURE)
+    until(lambda: gateway.there())
+    assert not gateway.lines.send(PHONE.public, b"answer", SIGNATURE)
 
 
-def test_the_largest_letter_passes_and_a_larger_one_ends_the_line(door: Open) -> None:
+def test_the_largest_message_passes_and_a_larger_one_ends_the_line(gateway: Open) -> None:
     largest = os.urandom(MAX_LETTER_BYTES)
-    with enter(door.port) as phone:
-        until(lambda: door.there(PHONE))
+    with enter(gateway.port) as phone:
+        until(lambda: gateway.there(PHONE))
         phone.send(SIGNATURE + largest)
-        assert door.take()[0].letter == largest
-        assert door.lines.send(PHONE.public, largest, SIGNATURE)
+        assert gateway.take()[0].letter == largest
+        assert gateway.lines.send(PHONE.public, largest, SIGNATURE)
         assert phone.recv(timeout=5) == SIGNATURE + largest
         phone.send(bytes(MAX_MESSAGE_BYTES + 1))
         assert code_of(phone) == 1009
 
 
 @pytest.mark.parametrize("key", [STRANGER, PHONE])
-def test_a_stranger_and_a_wrong_signature_are_turned_away(door: Open, key) -> None:
-    with dial(door.port) as line:
+def test_a_stranger_and_a_wrong_signature_are_turned_away(gateway: Open, key) -> None:
+    with open_gateway(gateway.port) as line:
         answer = answer_to(line.recv(), COORDINATOR if key is STRANGER else b"another" * 4, key)
         line.send(answer)
         assert code_of(line) == NOT_KNOWN
-    assert door.members.counted.strangers == 1
-    assert door.there()
+    assert gateway.members.counted.strangers == 1
+    assert gateway.there()
 
 
-def test_a_replayed_answer_proves_nothing(door: Open) -> None:
-    with dial(door.port) as first, dial(door.port) as second:
+def test_a_replayed_answer_proves_nothing(gateway: Open) -> None:
+    with open_gateway(gateway.port) as first, open_gateway(gateway.port) as second:
         answer = answer_to(first.recv(), COORDINATOR, PHONE)
         first.send(answer)
-        until(lambda: door.there(PHONE))
+        until(lambda: gateway.there(PHONE))
         assert second.recv() != b""
         second.send(answer)
         assert code_of(second) == NOT_KNOWN
         first.send(SIGNATURE + b"still here")
-        assert door.take()[0].letter == b"still here"
+        assert gateway.take()[0].letter == b"still here"
 
 
 @pytest.mark.parametrize("said", ["text", b"", b"short", bytes(95), bytes(97), "é" * 48])
-def test_an_answer_of_another_form_is_none(door: Open, said) -> None:
-    with dial(door.port) as line:
+def test_an_answer_of_another_form_is_none(gateway: Open, said) -> None:
+    with open_gateway(gateway.port) as line:
         line.recv()
         line.send(said)
         assert code_of(line) == NOT_KNOWN
 
 
-def test_a_stranger_may_not_say_much(door: Open) -> None:
-    with dial(door.port) as line:
+def test_a_stranger_may_not_say_much(gateway: Open) -> None:
+    with open_gateway(gateway.port) as line:
         line.send(bytes(MAX_MESSAGE_BYTES))
         assert code_of(line) == 1009
 
 
-def test_text_is_no_letter(door: Open) -> None:
-    with enter(door.port) as phone:
+def test_text_is_no_message(gateway: Open) -> None:
+    with enter(gateway.port) as phone:
         phone.send("letter")
         assert code_of(phone) == 1003
-    assert door.members.counted.malformed == 1
+    assert gateway.members.counted.malformed == 1
 
 
-def test_what_is_too_short_is_dropped_and_the_line_stays(door: Open) -> None:
-    with enter(door.port) as phone:
+def test_what_is_too_short_is_dropped_and_the_line_stays(gateway: Open) -> None:
+    with enter(gateway.port) as phone:
         for said in (b"", SIGNATURE[:-1], SIGNATURE, SIGNATURE + b"x"):
             phone.send(said)
-        assert [one.letter for one in door.take()] == [b"x"]
-    assert door.members.counted.malformed == 3
+        assert [one.letter for one in gateway.take()] == [b"x"]
+    assert gateway.members.counted.malformed == 3
 
 
-def test_the_newest_line_of_a_phone_wins(door: Open) -> None:
-    with enter(door.port) as old:
-        until(lambda: door.there(PHONE))
-        with enter(door.port) as new:
+def test_the_newest_line_of_a_phone_wins(gateway: Open) -> None:
+    with enter(gateway.port) as old:
+        until(lambda: gateway.there(PHONE))
+        with enter(gateway.port) as new:
             assert code_of(old) == REPLACED
-            assert door.there(PHONE)
-            assert door.lines.send(PHONE.public, b"to the newest", SIGNATURE)
+            assert gateway.there(PHONE)
+            assert gateway.lines.send(PHONE.public, b"to the newest", SIGNATURE)
             assert new.recv(timeout=5) == SIGNATURE + b"to the newest"
 
 
 def test_a_phone_that_floods_waits_and_others_do_not() -> None:
     few = Allowance(100, 100, 1e9, 1e9)
-    with opened(few) as door, enter(door.port) as phone, enter(door.port, HOME) as home:
+    with opened(few) as gateway, enter(gateway.port) as phone, enter(gateway.port, HOME) as home:
         with suppress(ConnectionClosed):
             while True:
                 phone.send(SIGNATURE + b"flood")
-                door.lines.receive()
-        with enter(door.port) as again:
+                gateway.lines.receive()
+        with enter(gateway.port) as again:
             assert code_of(again) == FLOODED
         home.send(SIGNATURE + b"fair")
-        until(lambda: any(one.sender == HOME.public for one in door.lines.receive()))
-        until(lambda: door.there(HOME))
+        until(lambda: any(one.sender == HOME.public for one in gateway.lines.receive()))
+        until(lambda: gateway.there(HOME))
 
 
-def test_who_does_not_read_gets_no_more_and_keeps_nobody_back(door: Open) -> None:
-    with enter(door.port) as phone, enter(door.port, HOME) as home:
-        until(lambda: door.there(PHONE, HOME))
+def test_who_does_not_read_gets_no_more_and_keeps_nobody_back(gateway: Open) -> None:
+    with enter(gateway.port) as phone, enter(gateway.port, HOME) as home:
+        until(lambda: gateway.there(PHONE, HOME))
         large = bytes(MAX_LETTER_BYTES)
-        until(lambda: not door.lines.send(PHONE.public, large, SIGNATURE))
-        assert door.lines.send(HOME.public, b"fair", SIGNATURE)
+        until(lambda: not gateway.lines.send(PHONE.public, large, SIGNATURE))
+        assert gateway.lines.send(HOME.public, b"fair", SIGNATURE)
         assert home.recv(timeout=5) == SIGNATURE + b"fair"
         assert phone.recv(timeout=5) == SIGNATURE + large
 
 
-def test_who_is_not_listened_to_waits_without_filling_memory(door: Open) -> None:
-    with enter(door.port) as phone:
-        for i in range(3 * MOST_LETTERS):
+def test_who_is_not_listened_to_waits_without_filling_memory(gateway: Open) -> None:
+    with enter(gateway.port) as phone:
+        for i in range(3 * MOST_MESSAGES):
             phone.send(SIGNATURE + b"%d" % i)
-        until(lambda: door.members.counted.received > MOST_LETTERS)
+        until(lambda: gateway.members.counted.received > MOST_MESSAGES)
         time.sleep(0.1)
-        assert door.members.counted.received <= MOST_LETTERS + 1
-        assert [one.letter for one in door.take(3 * MOST_LETTERS)] == [
-            b"%d" % i for i in range(3 * MOST_LETTERS)
+        assert gateway.members.counted.received <= MOST_MESSAGES + 1
+        assert [one.letter for one in gateway.take(3 * MOST_MESSAGES)] == [
+            b"%d" % i for i in range(3 * MOST_MESSAGES)
         ]
 
 
 @pytest.mark.slow
-def test_a_thousand_that_only_stand_there_keep_nobody_out(door: Open) -> None:
+def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None:
     """Half of them silent from the first packet on, half behind a WebSocket's greeting."""
     greeting = (
         b"GET /letters HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
@@ -201,40 +201,40 @@ def test_a_thousand_that_only_stand_there_keep_nobody_out(door: Open) -> None:
     )
     idle = []
     try:
-        with enter(door.port) as phone:
-            until(lambda: door.there(PHONE))
+        with enter(gateway.port) as phone:
+            until(lambda: gateway.there(PHONE))
             for i in range(1000):
-                idle.append(socket.create_connection(("127.0.0.1", door.port)))
+                idle.append(socket.create_connection(("127.0.0.1", gateway.port)))
                 with suppress(OSError):  # it was turned away at once
                     idle[-1].sendall(greeting if i % 2 else b"")
             began = time.monotonic()
             for i in range(50):
                 phone.send(SIGNATURE + b"%d" % i)
-                assert door.take()[0].letter == b"%d" % i
-            until(lambda: home_enters(door))
+                assert gateway.take()[0].letter == b"%d" % i
+            until(lambda: home_enters(gateway))
             assert time.monotonic() - began < 5
-        assert door.server.porch.turned_away >= 1000 - MOST_UNKNOWN
+        assert gateway.server.listener.turned_away >= 1000 - MOST_UNKNOWN
     finally:
         for one in idle:
             one.close()
 
 
-def home_enters(door: Open) -> bool:
+def home_enters(gateway: Open) -> bool:
     """Whether one more gets in: from the address of a crowd it may take a second try."""
-    with suppress(OSError, InvalidMessage), enter(door.port, HOME):
-        until(lambda: door.there(PHONE, HOME))
+    with suppress(OSError, InvalidMessage), enter(gateway.port, HOME):
+        until(lambda: gateway.there(PHONE, HOME))
         return True
     return False
 
 
 def test_who_opens_lines_too_quickly_waits() -> None:
     """A moment later the same address is let in again."""
-    with Porch("127.0.0.1", 0) as porch, ExitStack() as lines:
+    with Listener("127.0.0.1", 0) as listener, ExitStack() as lines:
 
         def is_let_in() -> bool:
-            lines.enter_context(socket.create_connection(porch.getsockname()))
+            lines.enter_context(socket.create_connection(listener.getsockname()))
             try:
-                lines.enter_context(porch.accept()[0])
+                lines.enter_context(listener.accept()[0])
             except ConnectionAbortedError:
                 return False
             return True
@@ -242,11 +242,11 @@ def test_who_opens_lines_too_quickly_waits() -> None:
         assert all(is_let_in() for _ in range(int(AT_ONCE)))
         until(lambda: not is_let_in())
         until(is_let_in)
-        assert porch.turned_away > 0
+        assert listener.turned_away > 0
 
 
 def test_strangers_have_little_time() -> None:
-    with opened(patience_s=0.2) as door, socket.create_connection(("127.0.0.1", door.port)) as silent:
+    with opened(patience_s=0.2) as gateway, socket.create_connection(("127.0.0.1", gateway.port)) as silent:
         silent.settimeout(5)
         silent.sendall(b"GET /letters HTT")
         assert silent.recv(100) == b""
@@ -264,43 +264,43 @@ def test_strangers_have_little_time() -> None:
         os.urandom(500) + b"\r\n\r\n",
     ],
 )
-def test_what_is_no_greeting_harms_nobody(door: Open, sent: bytes) -> None:
-    with socket.create_connection(("127.0.0.1", door.port)) as line:
+def test_what_is_no_greeting_harms_nobody(gateway: Open, sent: bytes) -> None:
+    with socket.create_connection(("127.0.0.1", gateway.port)) as line:
         line.settimeout(15)
         line.sendall(sent)
         answered = line.recv(1000)
         assert b"200 OK" not in answered
         assert b"101" not in answered
-    with enter(door.port) as phone:
+    with enter(gateway.port) as phone:
         phone.send(SIGNATURE + b"fair")
-        assert door.take()[0].letter == b"fair"
+        assert gateway.take()[0].letter == b"fair"
 
 
-def test_malformed_frames_end_their_own_line_only(door: Open) -> None:
-    with enter(door.port, HOME) as home:
+def test_malformed_frames_end_their_own_line_only(gateway: Open) -> None:
+    with enter(gateway.port, HOME) as home:
         for frame in (b"\xff\xff", b"\x82\x05hello", b"\x82\xff" + b"\xff" * 12, b"\x80\x80" + bytes(4)):
-            with enter(door.port) as phone:
-                until(lambda: door.there(PHONE, HOME))
+            with enter(gateway.port) as phone:
+                until(lambda: gateway.there(PHONE, HOME))
                 phone.socket.sendall(frame)
                 assert code_of(phone) in {1002, 1009}
         home.send(SIGNATURE + b"fair")
-        assert door.take()[0].letter == b"fair"
+        assert gateway.take()[0].letter == b"fair"
 
 
-def test_only_the_page_that_was_named_may_dial() -> None:
-    with opened(origins=("https://wallet.example",)) as door:
+def test_only_the_page_that_was_named_may_connect() -> None:
+    with opened(origins=("https://wallet.example",)) as gateway:
         with pytest.raises(InvalidStatus) as refused:
-            dial(door.port, origin="https://evil.example")
+            open_gateway(gateway.port, origin="https://evil.example")
         assert refused.value.response.status_code == 403
-        dial(door.port, origin="https://wallet.example").close()
+        open_gateway(gateway.port, origin="https://wallet.example").close()
 
 
-def test_nobody_speaks_elsewhere(door: Open) -> None:
+def test_nobody_speaks_elsewhere(gateway: Open) -> None:
     with pytest.raises(InvalidStatus) as refused:
-        dial(door.port, "/table")
+        open_gateway(gateway.port, "/table")
     assert refused.value.response.status_code == 404
 
 
-def test_a_port_that_is_taken_is_said(door: Open) -> None:
+def test_a_port_that_is_taken_is_said(gateway: Open) -> None:
     with pytest.raises(ConfigError, match=r"cannot listen at 127\.0\.0\.1:\d+: address already in use"):
-        DoorServer("127.0.0.1", door.port, talks={})
+        GatewayServer("127.0.0.1", gateway.port, talks={})

@@ -16,12 +16,12 @@ import pytest
 from websockets.sync.client import connect
 from worlds.certificates import certificate
 
-from assent._device.gateway import door_place
+from assent._device.gateway import gateway_address
 from assent._device.page_files import page_folder, published
 from cluster.errors import ConfigError, StateError
 from cluster.gateway.page import Page
-from cluster.gateway.server import MOST_GIVEN, Answer, DoorServer, Tls
-from cluster.process.gateway_config import DoorConfig
+from cluster.gateway.server import MOST_GIVEN, Answer, GatewayServer, Tls
+from cluster.process.gateway_config import GatewayConfig
 
 
 @pytest.fixture
@@ -55,8 +55,8 @@ def got(line: http.client.HTTPConnection, path: str, **headers: str) -> tuple[in
 
 def test_a_browser_gets_the_files_and_nothing_else(page: Path, tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("not for you")
-    with DoorServer("127.0.0.1", 0, talks={}, get=Page(page).get) as door:
-        line = http.client.HTTPConnection("127.0.0.1", door.port, timeout=10)
+    with GatewayServer("127.0.0.1", 0, talks={}, get=Page(page).get) as gateway:
+        line = http.client.HTTPConnection("127.0.0.1", gateway.port, timeout=10)
         status, headers, body = got(line, "/")
         assert (status, body) == (200, (page / "index.html").read_bytes())
         assert headers["Content-Type"].startswith("text/html")
@@ -81,10 +81,13 @@ def test_a_browser_gets_the_files_and_nothing_else(page: Path, tmp_path: Path) -
 def test_what_browsers_do_not_take_fills_no_memory() -> None:
     whole = Answer(bytes(MOST_GIVEN // 4), {})
     ask = b"GET /large HTTP/1.1\r\nHost: x\r\n\r\n"
-    with DoorServer("127.0.0.1", 0, talks={}, get=lambda path, headers: whole) as door, ExitStack() as lines:
+    with (
+        GatewayServer("127.0.0.1", 0, talks={}, get=lambda path, headers: whole) as gateway,
+        ExitStack() as lines,
+    ):
         said = []
         for _ in range(6):
-            line = lines.enter_context(socket.create_connection(("127.0.0.1", door.port), timeout=10))
+            line = lines.enter_context(socket.create_connection(("127.0.0.1", gateway.port), timeout=10))
             line.sendall(ask)
             said.append(line.recv(12))
         assert said == [b"HTTP/1.1 200"] * 4 + [b"HTTP/1.1 503"] * 2
@@ -143,22 +146,23 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
     tls, first = Tls(file, file), file.read_text()
 
     async def hello(connection) -> None:
-        await connection.say(b"hello", 5)
+        await connection.send(b"hello", 5)
 
-    with DoorServer("127.0.0.1", 0, talks={"/letters": hello}, get=Page(page).get, tls=tls) as door:
+    with GatewayServer("127.0.0.1", 0, talks={"/letters": hello}, get=Page(page).get, tls=tls) as gateway:
         trust = ssl.create_default_context(cafile=str(file))
-        with connect(f"wss://localhost:{door.port}/letters", ssl=trust) as line:
+        with connect(f"wss://localhost:{gateway.port}/letters", ssl=trust) as line:
             assert line.recv() == b"hello"
         assert (
-            got(http.client.HTTPSConnection("localhost", door.port, context=trust, timeout=10), "/")[0] == 200
+            got(http.client.HTTPSConnection("localhost", gateway.port, context=trust, timeout=10), "/")[0]
+            == 200
         )
 
         file.write_text("half written")
         tls.renew()
-        assert shown_by(door.port) in first
+        assert shown_by(gateway.port) in first
         certificate(tmp_path, "localhost")
         tls.renew()
-        assert shown_by(door.port) in file.read_text()
+        assert shown_by(gateway.port) in file.read_text()
 
 
 def test_a_certificate_that_is_none_is_said(tmp_path: Path) -> None:
@@ -170,6 +174,6 @@ def test_a_certificate_that_is_none_is_said(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("network", ["mainnet", "testnet4"])
-def test_no_door_serves_the_page_where_money_counts(network: str) -> None:
+def test_no_gateway_serves_the_page_where_money_counts(network: str) -> None:
     with pytest.raises(ConfigError, match="no door serves the page"):
-        door_place(DoorConfig(serves_page=True), network)
+        gateway_address(GatewayConfig(serves_page=True), network)

@@ -5,11 +5,11 @@ import os
 import pytest
 from websockets.exceptions import ConnectionClosed
 from worlds.pairings import fresh_invitation, meet, seat, table, three
-from worlds.phones import dial
+from worlds.phones import open_gateway
 
-from cluster.gateway.pairing import TableTalk
-from cluster.gateway.server import DoorServer
-from cluster.joining.gateway import NOT_KNOWN, TableSeal
+from cluster.gateway.pairing import PairingEndpoint
+from cluster.gateway.server import GatewayServer
+from cluster.joining.gateway import NOT_KNOWN, PairingSeal
 from cluster.joining.participant import read_heard
 
 
@@ -25,9 +25,12 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
     invitation = fresh_invitation()
     home, offline, phone = three(invitation)
     at = table(invitation, home)
-    seal = TableSeal(invitation.secret)
-    talk = TableTalk(invitation.secret, lambda message: at.hear(message, 0))
-    with DoorServer("127.0.0.1", 0, talks={"/table": talk}) as door, dial(door.port, "/table") as line:
+    seal = PairingSeal(invitation.secret)
+    talk = PairingEndpoint(invitation.secret, lambda message: at.receive(message, 0))
+    with (
+        GatewayServer("127.0.0.1", 0, talks={"/table": talk}) as gateway,
+        open_gateway(gateway.port, "/table") as line,
+    ):
 
         def ask(message: bytes) -> bytes:
             line.send(seal.question(message, os.urandom(24)))
@@ -38,25 +41,25 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
         assert read_heard(ask(b"")).wanted == 3
         for _ in range(4):
             meet(at, home, offline, rounds=1)
-            phone.hear(ask(phone.say()))
+            phone.receive(ask(phone.send()))
         assert phone.words is not None
         assert phone.words.common == home.words.common == offline.words.common
 
 
 def test_without_the_invitation_nobody_is_heard() -> None:
     heard: list[bytes] = []
-    talk = TableTalk(b"s" * 16, lambda message: heard.append(message) or b"")
-    sealed = TableSeal(b"t" * 16).question(b"hello", os.urandom(24))
-    own = TableSeal(b"s" * 16).answer(b"hello", os.urandom(24))
-    with DoorServer("127.0.0.1", 0, talks={"/table": talk}) as door:
+    talk = PairingEndpoint(b"s" * 16, lambda message: heard.append(message) or b"")
+    sealed = PairingSeal(b"t" * 16).question(b"hello", os.urandom(24))
+    own = PairingSeal(b"s" * 16).answer(b"hello", os.urandom(24))
+    with GatewayServer("127.0.0.1", 0, talks={"/table": talk}) as gateway:
         for said in (sealed, own, b"", b"x" * 100, "text"):
-            with dial(door.port, "/table") as line:
+            with open_gateway(gateway.port, "/table") as line:
                 assert code_after(line, said) == NOT_KNOWN
-        with dial(door.port, "/table") as line:
+        with open_gateway(gateway.port, "/table") as line:
             assert code_after(line, bytes(70_000)) == 1009
     assert heard == []
 
 
 def test_a_seat_says_less_than_a_stranger_may() -> None:
     invitation = fresh_invitation()
-    assert len(seat(invitation, "phone").say()) < 8 * 1024
+    assert len(seat(invitation, "phone").send()) < 8 * 1024

@@ -8,16 +8,16 @@ import pytest
 from worlds.certificates import certificate
 from worlds.ports import free_port
 
-from assent._device.gateway import door_place
-from assent.cli.joining.phone_options import PhoneWish
-from cluster.process.gateway_config import DoorConfig
+from assent._device.gateway import gateway_address
+from assent.cli.joining.phone_options import PhoneOptions
+from cluster.process.gateway_config import GatewayConfig
 
 PAGE, PEM = "https://wallet.example/", Path("/etc/assent/home.pem")
 
 
 @pytest.mark.parametrize("pem", [None, PEM])
 @pytest.mark.parametrize(
-    ("door", "listen"),
+    ("gateway", "listen"),
     [
         ("", "127.0.0.1:7712"),
         ("localhost:8443", "127.0.0.1:8443"),
@@ -30,24 +30,26 @@ PAGE, PEM = "https://wallet.example/", Path("/etc/assent/home.pem")
         ("[::ffff:127.0.0.1]:8443", "127.0.0.1:8443"),
     ],
 )
-def test_a_loopback_name_means_loopback(door, listen, pem):
-    assert PhoneWish(True, PAGE, door, pem, pem).config("signet").listen == listen
+def test_a_loopback_name_means_loopback(gateway, listen, pem):
+    assert PhoneOptions(True, PAGE, gateway, pem, pem).config("signet").listen == listen
 
 
 @pytest.mark.parametrize("host", ["home.example", "localhost.example", "127.example", "192.0.2.1"])
 def test_another_name_means_every_interface_only_with_a_certificate(host):
-    assert PhoneWish(True, PAGE, f"{host}:8443", PEM, PEM).config("signet").listen == "0.0.0.0:8443"
-    assert PhoneWish(True, PAGE, f"{host}:8443").config("signet").listen == "127.0.0.1:7712"
+    assert PhoneOptions(True, PAGE, f"{host}:8443", PEM, PEM).config("signet").listen == "0.0.0.0:8443"
+    assert PhoneOptions(True, PAGE, f"{host}:8443").config("signet").listen == "127.0.0.1:7712"
 
 
 def test_a_gateway_with_a_certificate_for_localhost_serves_tls_on_loopback(tmp_path):
     pem, port = certificate(tmp_path, "localhost"), free_port()
-    place = door_place(PhoneWish(True, PAGE, f"localhost:{port}", pem, pem).config("signet"), "signet")
+    place = gateway_address(
+        PhoneOptions(True, PAGE, f"localhost:{port}", pem, pem).config("signet"), "signet"
+    )
     assert place.host == "127.0.0.1"  # before it is opened: no test listens elsewhere
     with place.open({}) as gateway, socket.create_connection(("127.0.0.1", port)) as connection:
-        assert gateway.porch.getsockname() == ("127.0.0.1", port)
+        assert gateway.listener.getsockname() == ("127.0.0.1", port)
         ssl.create_default_context(cafile=pem).wrap_socket(connection, server_hostname="localhost").close()
 
 
 def test_a_page_served_with_a_certificate_has_an_https_link():
-    assert DoorConfig(certificate=PEM, key=PEM, serves_page=True).page_url == "https://localhost:7712/"
+    assert GatewayConfig(certificate=PEM, key=PEM, serves_page=True).page_url == "https://localhost:7712/"

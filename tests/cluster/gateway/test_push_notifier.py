@@ -13,11 +13,11 @@ from worlds.phones import COORDINATOR, HOME, PHONE, STRANGER, enter, until
 from worlds.push_service import PushService, push_service
 
 from cluster.errors import StateError
-from cluster.gateway.calls import CallTalk
+from cluster.gateway.calls import CallEndpoint
 from cluster.gateway.messages import Members
 from cluster.gateway.push import SERVICES, Push
-from cluster.gateway.push_notifier import AGAIN_S, GRACE_S, Bell
-from cluster.gateway.server import DoorServer
+from cluster.gateway.push_notifier import AGAIN_S, GRACE_S, PushNotifier
+from cluster.gateway.server import GatewayServer
 from cluster.joining.gateway import DONE, FLOODED, NOT_DONE, NOT_KNOWN
 
 NAMES = {HOME.public: "home", PHONE.public: "phone"}
@@ -56,14 +56,14 @@ def said_to(port: int, key, text: str | bytes) -> bytes | int:
 
 
 def test_a_phone_subscribes_and_is_rung(push: Push, service: PushService, tmp_path: Path) -> None:
-    talks, kept = {"/push": CallTalk(Members(COORDINATOR, NAMES), push.answer)}, DONE + push.key.encode()
-    with DoorServer("127.0.0.1", 0, talks=talks) as door:
-        assert said_to(door.port, PHONE, b"") == kept
+    talks, kept = {"/push": CallEndpoint(Members(COORDINATOR, NAMES), push.answer)}, DONE + push.key.encode()
+    with GatewayServer("127.0.0.1", 0, talks=talks) as gateway:
+        assert said_to(gateway.port, PHONE, b"") == kept
         text = json.dumps(
             {"endpoint": f"{service.origin}/abc", "expirationTime": None, "keys": {"p256dh": "x"}}
         )
-        assert said_to(door.port, STRANGER, text) == NOT_KNOWN
-        assert said_to(door.port, PHONE, text) == kept
+        assert said_to(gateway.port, STRANGER, text) == NOT_KNOWN
+        assert said_to(gateway.port, PHONE, text) == kept
         assert push.ring(PHONE.public)
         assert not push.ring(HOME.public)
         [(path, headers)] = service.rung
@@ -72,13 +72,13 @@ def test_a_phone_subscribes_and_is_rung(push: Push, service: PushService, tmp_pa
         assert headers["ttl"] == "43200"
         assert "topic" not in headers
         for other in ("{}", "[]", b"\xff", text.replace("abc", "a" * 10_000), '{"endpoint": 7}', "\ud7ff"):
-            assert said_to(door.port, PHONE, other).startswith(NOT_DONE)
+            assert said_to(gateway.port, PHONE, other).startswith(NOT_DONE)
         assert push.knows(PHONE.public)
-        assert said_to(door.port, PHONE, "null") == kept
+        assert said_to(gateway.port, PHONE, "null") == kept
         assert not push.knows(PHONE.public)
 
 
-def test_only_push_services_are_dialled(push: Push) -> None:
+def test_only_push_services_are_connected(push: Push) -> None:
     known = [name.removeprefix(".") for name in SERVICES]
     one, apple = known[0], known[2]
     for endpoint in (
@@ -153,12 +153,12 @@ class Waiting:
 
     def __init__(self, **more) -> None:
         self.now = 0.0
-        self.bell = Bell(NAMES, clock=lambda: self.now, **more)
+        self.push_notifier = PushNotifier(NAMES, clock=lambda: self.now, **more)
 
     def look(self, after_s: float, *things: bytes) -> None:
         """Both are waited for by these, after so long."""
         self.now += after_s
-        self.bell.attend({thing: frozenset(NAMES) for thing in things})
+        self.push_notifier.attend({thing: frozenset(NAMES) for thing in things})
 
 
 def test_everybody_is_rung_once_for_each_thing_and_not_too_often(push: Push, service: PushService) -> None:
@@ -177,7 +177,7 @@ def test_everybody_is_rung_once_for_each_thing_and_not_too_often(push: Push, ser
     at.look(AGAIN_S, ONE, TWO, THREE)
     until(lambda: len(service.rung) == 3)
     at.look(AGAIN_S, ONE, TWO, THREE)
-    at.bell.close()
+    at.push_notifier.close()
     assert len(service.rung) == 3
 
 
@@ -186,7 +186,7 @@ def test_nobody_is_rung_for_what_machines_decide_alone(push: Push, service: Push
     at = Waiting(push=push)
     for i in range(20):
         at.look(GRACE_S - 1, bytes([i]))
-    at.bell.close()
+    at.push_notifier.close()
     assert service.rung == []
 
 
@@ -202,7 +202,7 @@ def test_the_owners_command_gets_names_and_nothing_else(tmp_path: Path) -> None:
     at.look(GRACE_S, ONE)
     until(lambda: out.exists() and out.read_text())
     assert out.read_text() == repr((list(words), "home phone"))
-    at.bell.close()
+    at.push_notifier.close()
     assert troubles == []
 
 
@@ -222,4 +222,4 @@ def test_a_command_that_fails_is_said_and_stops_nothing(
     until(lambda: len(troubles) == 2)
     assert "did not take the message: 127.0.0.1 answered HTTP 500" in troubles[0]
     assert said in troubles[1]
-    at.bell.close()
+    at.push_notifier.close()

@@ -7,12 +7,12 @@ from worlds.pairings import fresh_invitation
 from worlds.phones import COORDINATOR, PHONE
 
 from cluster.errors import UsageError
-from cluster.joining.gateway import DoorLink, TableSeal, answer_to, who_answered
+from cluster.joining.gateway import GatewayLink, PairingSeal, answer_to, who_answered
 
 PAGE = "https://wallet.example/"
 
 
-def test_an_answer_shows_who_it_is_to_this_door_and_challenge_only() -> None:
+def test_an_answer_shows_who_it_is_to_this_gateway_and_challenge_only() -> None:
     challenge = os.urandom(32)
     answer = answer_to(challenge, COORDINATOR, PHONE)
     assert who_answered(answer, challenge, COORDINATOR) == PHONE.public
@@ -22,7 +22,7 @@ def test_an_answer_shows_who_it_is_to_this_door_and_challenge_only() -> None:
 
 
 def test_only_the_invitation_opens_what_passes_to_the_table() -> None:
-    seal, other = TableSeal(b"s" * 16), TableSeal(b"t" * 16)
+    seal, other = PairingSeal(b"s" * 16), PairingSeal(b"t" * 16)
     question, answer = seal.question(b"who is there", os.urandom(24)), seal.answer(b"home", os.urandom(24))
     assert seal.read_question(question) == b"who is there"
     assert seal.read_answer(answer) == b"home"
@@ -35,11 +35,11 @@ def test_only_the_invitation_opens_what_passes_to_the_table() -> None:
 
 def test_a_link_leads_back_to_what_it_was_made_of() -> None:
     invitation = fresh_invitation()
-    joins = DoorLink.read(str(DoorLink(PAGE, "home.example:443", invitation)))
+    joins = GatewayLink.read(str(GatewayLink(PAGE, "home.example:443", invitation)))
     assert joins.invitation is not None
     assert (joins.page, joins.where, joins.invitation.secret) == (PAGE, "home.example:443", invitation.secret)
-    assert DoorLink.read(f"{PAGE}#d=[::1]:7712") == DoorLink(PAGE, "[::1]:7712")
-    assert DoorLink.read("#d=127.0.0.1:7712").page == ""
+    assert GatewayLink.read(f"{PAGE}#d=[::1]:7712") == GatewayLink(PAGE, "[::1]:7712")
+    assert GatewayLink.read("#d=127.0.0.1:7712").page == ""
     assert invitation.secret.hex() not in repr(joins)
 
 
@@ -48,4 +48,4 @@ def test_a_link_leads_back_to_what_it_was_made_of() -> None:
 )
 def test_another_link_is_named(text: str) -> None:
     with pytest.raises(UsageError):
-        DoorLink.read(text)
+        GatewayLink.read(text)

@@ -30,7 +30,7 @@ def test_its_address_may_be_corrected_by_hand():
     assert moved.line_key.public == invitation.line_key.public
 
 
-def test_one_wrong_letter_is_noticed():
+def test_one_wrong_message_is_noticed():
     text = str(Invitation("127.0.0.1:7711", bytes(range(16))))  # 12 bits miss one change in 4096
     for at in range(text.index("/") + 1, len(text)):
         if text[at] != "-":

@@ -5,8 +5,8 @@ from worlds.pairings import DAY, fresh_invitation, meet, party, seat, table, thr
 
 from cluster.errors import Misbehaviour, Refused
 from cluster.joining.messages import Heard
-from cluster.joining.pairing_server import Table
-from cluster.joining.participant import Seat, read_heard
+from cluster.joining.pairing_server import PairingServer
+from cluster.joining.participant import Participant, read_heard
 from cluster.messages.codec import decode, encode
 from cluster.settings.files import profile_of_text
 
@@ -66,64 +66,64 @@ def test_who_is_not_let_in(invitation):
     home, phone, thief = (seat(invitation, name) for name in ("home", "phone", "thief"))
     at = table(invitation, home, nodes=2)
     with pytest.raises(Refused, match="not at the table yet"):
-        phone.hear(at.hear(phone.say(), 0))
-    home.hear(at.hear(home.say(), 0))
+        phone.receive(at.receive(phone.send(), 0))
+    home.receive(at.receive(home.send(), 0))
     other = seat(fresh_invitation(), "phone")
     with pytest.raises(Refused, match="cannot read this"):
-        other.hear(at.hear(other.say(), 0))
+        other.receive(at.receive(other.send(), 0))
     with pytest.raises(Refused, match="a home already"):
-        phone.hear(at.hear(seat(invitation, "home").say(), 0))
+        phone.receive(at.receive(seat(invitation, "home").send(), 0))
     with pytest.raises(Refused, match="a home-coordinator already"):
-        phone.hear(at.hear(seat(invitation, "home-coordinator").say(), 0))
+        phone.receive(at.receive(seat(invitation, "home-coordinator").send(), 0))
     with pytest.raises(Refused, match="expired"):
-        phone.hear(at.hear(phone.say(), DAY))
+        phone.receive(at.receive(phone.send(), DAY))
     elsewhere = seat(invitation, "phone", party("node", "phone", network="signet"))
     with pytest.raises(Refused, match="another network"):
-        phone.hear(at.hear(elsewhere.say(), 0))
+        phone.receive(at.receive(elsewhere.send(), 0))
     with pytest.raises(Refused, match="all places are taken"):
-        phone.hear(at.hear(treasurer(invitation, "anna").say(), 0))
-    phone.hear(at.hear(phone.say(), DAY - 1))
+        phone.receive(at.receive(treasurer(invitation, "anna").send(), 0))
+    phone.receive(at.receive(phone.send(), DAY - 1))
     with pytest.raises(Refused, match="all places are taken"):
-        thief.hear(at.hear(thief.say(), 1))
+        thief.receive(at.receive(thief.send(), 1))
     with pytest.raises(Refused, match="all places are taken"):
-        read_heard(at.hear(b"", 1))
+        read_heard(at.receive(b"", 1))
 
 
 def test_altered_messages_change_nothing(invitation):
     home, phone = seat(invitation, "home"), seat(invitation, "phone")
     at = table(invitation, home, nodes=2)
-    home.hear(at.hear(home.say(), 0))
-    message = phone.say()
+    home.receive(at.receive(home.send(), 0))
+    message = phone.send()
     for place in range(0, len(message), 97):
         bad = bytearray(message)
         bad[place] ^= 1
-        assert decode(at.hear(bytes(bad), 0), Heard).trouble == "unreadable"
+        assert decode(at.receive(bytes(bad), 0), Heard).trouble == "unreadable"
     for rubbish in (b"\x00", b"\xff" * 100, b"\x92\xc4\x00\xc4\x00", message[:-1], message * 2):
-        assert decode(at.hear(rubbish, 0), Heard).trouble == "unreadable"
-    assert decode(at.hear(b"", 0), Heard).names == ("home",)
+        assert decode(at.receive(rubbish, 0), Heard).trouble == "unreadable"
+    assert decode(at.receive(b"", 0), Heard).names == ("home",)
 
 
 def test_a_look_shows_who_is_there_and_no_plan(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0])
     meet(at, seats[0], rounds=1)
-    found = read_heard(at.hear(b"", 0))
+    found = read_heard(at.receive(b"", 0))
     assert (found.names, found.wanted, found.network, found.plan) == (("home",), 3, "regtest", b"")
     meet(at, *seats)
-    assert decode(at.hear(b"", 0), Heard).plan == b""
+    assert decode(at.receive(b"", 0), Heard).plan == b""
 
 
 def test_messages_may_be_lost_repeated_and_come_late(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0])
-    old = [one.say() for one in seats]
+    old = [one.send() for one in seats]
     meet(at, *seats)
     words = seats[0].words
     for one in seats:
         one.agree()
     meet(at, *seats, rounds=1)
     for message in old * 2:
-        at.hear(message, 0)
+        at.receive(message, 0)
     meet(at, *seats, rounds=1)
     assert not any(one.missing for one in seats)
     assert seats[0].words == words
@@ -144,9 +144,9 @@ def test_a_device_that_dies_after_the_plan_ends_it_for_all_with_a_way_on(invitat
     meet(at, home, offline, phone)
     again = seat(invitation, "phone", phone.me)
     with pytest.raises(Refused, match="phone began anew"):
-        again.hear(at.hear(again.say(), 0))
+        again.receive(at.receive(again.send(), 0))
     with pytest.raises(Refused, match="papers and passphrases stay good"):
-        home.hear(at.hear(home.say(), 0))
+        home.receive(at.receive(home.send(), 0))
 
 
 def test_a_device_that_dies_after_its_yes_only_waits_for_the_others(invitation):
@@ -154,9 +154,9 @@ def test_a_device_that_dies_after_its_yes_only_waits_for_the_others(invitation):
     at = table(invitation, home)
     meet(at, home, offline, phone)
     agreed = phone.agree()
-    phone.hear(at.hear(phone.say(), 0))
-    again = Seat.again(invitation.meeting, phone.me, profile_of_text, agreed)
-    assert phone.opening not in again.say()
+    phone.receive(at.receive(phone.send(), 0))
+    again = Participant.again(invitation.meeting, phone.me, profile_of_text, agreed)
+    assert phone.opening not in again.send()
     home.agree(), offline.agree()
     meet(at, home, offline, again)
     assert not again.missing
@@ -171,13 +171,15 @@ def test_a_table_that_dies_after_a_yes_is_the_same_again(invitation):
     for one in (home, offline, phone):
         one.agree()
     meet(at, offline, home, rounds=1)
-    again = Table.again(invitation.meeting, at.wanted, at.make, decode(encode(at.to_keep), type(at.to_keep)))
+    again = PairingServer.again(
+        invitation.meeting, at.wanted, at.make, decode(encode(at.to_keep), type(at.to_keep))
+    )
     meet(again, home, offline, phone)
     assert not any(one.missing for one in (home, offline, phone))
     for one in (home, offline, phone):
         one.kept = True
         assert not again.is_done
-        one.hear(again.hear(one.say(), 0))
+        one.receive(again.receive(one.send(), 0))
     assert again.is_done
 
 
@@ -186,7 +188,7 @@ def test_a_table_that_begins_anew_says_so(invitation):
     meet(table(invitation, home), home, offline, phone)
     anew = table(invitation, home)
     with pytest.raises(Refused, match="began anew: give `assent join` again"):
-        phone.hear(anew.hear(phone.say(), 0))
+        phone.receive(anew.receive(phone.send(), 0))
 
 
 def test_a_no_ends_it_for_all_but_not_once_all_have_said_yes(invitation):
@@ -197,24 +199,24 @@ def test_a_no_ends_it_for_all_but_not_once_all_have_said_yes(invitation):
         one.agree()
     meet(at, *seats)
     seats[1].refuses = True
-    at.hear(seats[1].say(), 0)
-    seats[0].hear(at.hear(seats[0].say(), 0))
+    at.receive(seats[1].send(), 0)
+    seats[0].receive(at.receive(seats[0].send(), 0))
 
     seats = three(invitation)
     at = table(invitation, seats[0])
     meet(at, *seats)
     seats[1].refuses = True
-    at.hear(seats[1].say(), 0)
+    at.receive(seats[1].send(), 0)
     with pytest.raises(Refused, match="at offline the words differ"):
-        seats[0].hear(at.hear(seats[0].say(), 0))
+        seats[0].receive(at.receive(seats[0].send(), 0))
 
 
 def test_the_count_of_devices_does_not_change_on_the_way(invitation):
     home, phone = seat(invitation, "home"), seat(invitation, "phone")
     meet(table(invitation, home), home, rounds=1)
-    phone.hear(encode(Heard(1, "", "", "regtest", 3, ("home",))))
+    phone.receive(encode(Heard(1, "", "", "regtest", 3, ("home",))))
     with pytest.raises(Misbehaviour, match="how many devices"):
-        phone.hear(encode(Heard(1, "", "", "regtest", 2, ("home",))))
+        phone.receive(encode(Heard(1, "", "", "regtest", 2, ("home",))))
 
 
 def test_openings_are_never_stored(invitation):

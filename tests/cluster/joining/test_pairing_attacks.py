@@ -7,10 +7,10 @@ import pytest
 from worlds.pairings import READY, fresh_invitation, meet, party, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, PeerError, Refused
-from cluster.joining.messages import TROUBLE, Heard, Said, is_yes, read_said, signed, yes_message
+from cluster.joining.messages import TROUBLE, Heard, Said, approval_message, is_approval, read_said, signed
 from cluster.joining.participant import read_heard
 from cluster.joining.plan import Plan, commitment, could_be_words
-from cluster.joining.planning import Begun, Wish, is_ready, ready_policy
+from cluster.joining.planning import PairingSetup, Wish, is_ready, ready_policy
 from cluster.messages.codec import decode, encode
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter, LeafPlan, Outsider
@@ -43,7 +43,7 @@ def planned(invitation, **more):
     seats = three(invitation)
     at = table(invitation, seats[0], **more)
     for one in seats:
-        at.hear(one.say(), 0)
+        at.receive(one.send(), 0)
     return seats, at
 
 
@@ -86,14 +86,14 @@ def test_one_device_with_another_plan_shows_other_words(invitation, what):
     assert other != honest
     plans = dict(zip(NAMES, (honest, honest, other), strict=True))
     for one in seats:
-        one.hear(heard(plans[one.me.part.name]))
+        one.receive(heard(plans[one.me.part.name]))
     openings = tuple(one.opening for one in seats)
-    seats[0].hear(heard(honest, openings))
+    seats[0].receive(heard(honest, openings))
     if what == "key":
         with pytest.raises(Misbehaviour, match="offline opened something else"):
-            seats[2].hear(heard(other, openings))
+            seats[2].receive(heard(other, openings))
         return
-    seats[2].hear(heard(other, openings))
+    seats[2].receive(heard(other, openings))
     assert seats[0].words.common != seats[2].words.common
     assert dict(seats[0].asked) != {name: seats[2].own for name, _ in seats[0].asked}
 
@@ -102,30 +102,30 @@ def test_the_last_to_open_cannot_choose_the_words(invitation):
     """He who has seen all other openings is bound by what he committed to."""
     seats, at = planned(invitation)
     for one in seats:
-        one.hear(heard(at.plan))
+        one.receive(heard(at.plan))
     with pytest.raises(Misbehaviour, match="offline opened something else"):
-        seats[0].hear(heard(at.plan, (seats[0].opening, os.urandom(32), seats[2].opening)))
+        seats[0].receive(heard(at.plan, (seats[0].opening, os.urandom(32), seats[2].opening)))
 
 
 def test_openings_of_another_length_are_no_openings(invitation):
     """Else bytes could be moved from one opening to the next, and one commitment would have several openings."""
     seats, at = planned(invitation)
-    seats[0].hear(heard(at.plan))
+    seats[0].receive(heard(at.plan))
     first, second, third = (one.opening for one in seats)
     whole = msgspec.msgpack.encode(
         [1, "", "", "regtest", 3, NAMES, at.plan, [first + second[:1], second[1:], third], []]
     )
     with pytest.raises(PeerError, match="cannot be read"):
-        seats[0].hear(whole)
+        seats[0].receive(whole)
 
 
 def test_an_opening_leaves_for_one_plan_only(invitation):
     seats, at = planned(invitation)
-    assert all(seats[0].opening not in seats[0].say() for _ in range(3)), "not before there is a plan"
-    seats[0].hear(heard(at.plan))
-    assert seats[0].opening in seats[0].say()
+    assert all(seats[0].opening not in seats[0].send() for _ in range(3)), "not before there is a plan"
+    seats[0].receive(heard(at.plan))
+    assert seats[0].opening in seats[0].send()
     with pytest.raises(Misbehaviour, match="changed the plan"):
-        seats[0].hear(heard(changed(at.plan, charter={"t": 3})))
+        seats[0].receive(heard(changed(at.plan, charter={"t": 3})))
 
 
 def test_no_table_invents_a_yes(invitation):
@@ -133,7 +133,7 @@ def test_no_table_invents_a_yes(invitation):
     meet(at, *seats)
     yes = seats[0].agree().yes
     for invented in ((yes,) * 3, (yes, b"", b""), (yes, os.urandom(64), os.urandom(64)), (yes,), ()):
-        seats[0].hear(heard(at.plan, tuple(one.opening for one in seats), invented))
+        seats[0].receive(heard(at.plan, tuple(one.opening for one in seats), invented))
         assert {"offline", "phone"} <= set(seats[0].missing)
 
 
@@ -141,9 +141,9 @@ def test_a_yes_to_one_plan_is_none_to_another(invitation):
     seats, at = planned(invitation)
     meet(at, *seats)
     yes, identity = seats[0].agree().yes, seats[0].me.part.identity
-    assert is_yes(identity, seats[0].read.digest, yes)
-    assert not is_yes(identity, os.urandom(32), yes)
-    assert yes_message(b"") not in signed(
+    assert is_approval(identity, seats[0].read.digest, yes)
+    assert not is_approval(identity, os.urandom(32), yes)
+    assert approval_message(b"") not in signed(
         Said(1, bytes(32), seats[0].me.file, bytes(32)), seats[0].me.identity
     )
 
@@ -171,8 +171,8 @@ def refused(invitation, says: str, wanted: int = 3, **fields) -> None:
     """A seat that is given this plan says why not, and its opening stays."""
     seats, at = planned(invitation)
     with pytest.raises(Misbehaviour, match=says):
-        seats[2].hear(heard(changed(at.plan, **fields), wanted=wanted))
-    assert seats[2].opening not in seats[2].say()
+        seats[2].receive(heard(changed(at.plan, **fields), wanted=wanted))
+    assert seats[2].opening not in seats[2].send()
 
 
 def test_a_wallet_with_a_leaf_is_not_taken(invitation):
@@ -192,7 +192,7 @@ def test_nor_one_without_one_of_the_devices(invitation):
     members = decode(decode(at.plan, Plan).charter, Charter).members
     refused(invitation, "not taken", charter={"members": members[:2]})
     with pytest.raises(Misbehaviour, match="not every device"):
-        seats[2].hear(heard(changed(at.plan, charter={"members": members[1:]})))
+        seats[2].receive(heard(changed(at.plan, charter={"members": members[1:]})))
 
 
 def test_a_plan_for_one_device_is_not_taken(invitation):
@@ -201,9 +201,9 @@ def test_a_plan_for_one_device_is_not_taken(invitation):
     parts, made = [phone.me.part], [phone.commitment, bytes(32)]
     alone = encode(table(invitation, phone, threshold=1).make(parts, made))
     with pytest.raises(Misbehaviour, match="for 1 devices, and 2 were"):
-        phone.hear(heard(alone, wanted=2))
+        phone.receive(heard(alone, wanted=2))
     with pytest.raises(PeerError, match="cannot be read"):
-        phone.hear(heard(alone, wanted=1))
+        phone.receive(heard(alone, wanted=1))
 
 
 def test_nor_one_for_fewer_or_more_than_were_to_meet(invitation):
@@ -217,7 +217,7 @@ def test_nor_parties_that_no_screen_names(invitation):
     spy = party("client", "spy").part
     spies = (*roster.clients, type(roster.clients[0])("spy", spy.identity, spy.transport))
     with pytest.raises(Misbehaviour, match="no screen would name"):
-        seats[2].hear(heard(changed(at.plan, roster={"clients": spies})))
+        seats[2].receive(heard(changed(at.plan, roster={"clients": spies})))
 
 
 def test_nor_a_role_that_no_screen_names(invitation):
@@ -226,15 +226,15 @@ def test_nor_a_role_that_no_screen_names(invitation):
     roster = decode(decode(at.plan, Plan).roster, Roster)
     nodes = tuple(msgspec.structs.replace(node, role="phone") for node in roster.nodes)
     with pytest.raises(Misbehaviour, match="a role that no screen"):
-        seats[2].hear(heard(changed(at.plan, roster={"nodes": nodes})))
+        seats[2].receive(heard(changed(at.plan, roster={"nodes": nodes})))
     seats = [*three(invitation), treasurer(invitation, "anna"), treasurer(invitation, "ben")]
     at = table(invitation, seats[0], people=2, set_up="company")
     for one in seats:
-        at.hear(one.say(), 0)
+        at.receive(one.send(), 0)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     annas = tuple(msgspec.structs.replace(client, person="anna") for client in roster.clients)
     with pytest.raises(Misbehaviour, match="a role that no screen"):
-        seats[2].hear(heard(changed(at.plan, roster={"clients": annas}), wanted=5))
+        seats[2].receive(heard(changed(at.plan, roster={"clients": annas}), wanted=5))
 
 
 def test_nor_a_policy_that_does_not_load_or_is_missing(invitation):
@@ -247,7 +247,7 @@ def test_nor_a_policy_that_does_not_load_or_is_missing(invitation):
         (good[0].replace("regtest", "signet"), *good[1:]),
     ):
         with pytest.raises(Misbehaviour, match="not taken"):
-            seats[2].hear(heard(changed(at.plan, policies=policies)))
+            seats[2].receive(heard(changed(at.plan, policies=policies)))
 
 
 def test_nor_one_in_which_this_device_committed_to_something_else(invitation):
@@ -278,7 +278,7 @@ def test_no_word_of_the_table_is_shown(invitation):
         said = [1, "full", "home", "regtest", 2, ["home"], b"", [], []]
         said[field] = [f"only here: {wanted}"] if field == 5 else f"only here: {wanted}"
         with pytest.raises((Refused, PeerError)) as caught:
-            phone.hear(msgspec.msgpack.encode(said))
+            phone.receive(msgspec.msgpack.encode(said))
         assert wanted not in str(caught.value)
 
 
@@ -301,7 +301,7 @@ def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
             meet(at, his, phone)
         parts, made = [his.me.part, phone.me.part], [his.commitment, phone.commitment]
         with pytest.raises(Misbehaviour, match="could be taken for words"):
-            phone.hear(heard(encode(at.make(parts, made)), wanted=2))
+            phone.receive(heard(encode(at.make(parts, made)), wanted=2))
     assert not any(
         map(could_be_words, ("home", "phone", "anna-phone", "offline", "pixel-8", "home-coordinator"))
     )
@@ -317,9 +317,9 @@ def test_each_trouble_has_a_sentence_of_our_own():
 def test_another_version_is_named(invitation):
     home = seat(invitation, "home")
     at = table(invitation, home)
-    said = msgspec.structs.replace(read_said(home.say())[0], version=2)
+    said = msgspec.structs.replace(read_said(home.send())[0], version=2)
     with pytest.raises(Refused, match="another version"):
-        home.hear(at.hear(signed(said, home.me.identity), 0))
+        home.receive(at.receive(signed(said, home.me.identity), 0))
     with pytest.raises(PeerError, match="another version"):
         read_heard(encode(Heard(2, "", "", "regtest", 3, ())))
 
@@ -349,15 +349,15 @@ def sit(at, invitation, part, me):
 
     made = commitment(part.identity, bytes(32))
     said = Said(1, invitation.meeting, write_public_part(part, me.identity), made)
-    return read_heard(at.hear(signed(said, me.identity), 0))
+    return read_heard(at.receive(signed(said, me.identity), 0))
 
 
 def test_nobody_speaks_for_another(invitation):
     home, offline, _ = three(invitation)
     at = table(invitation, home)
-    home.hear(at.hear(home.say(), 0))
-    forged = signed(read_said(home.say())[0], offline.me.identity)
-    assert decode(at.hear(forged, 0), Heard).trouble == "unreadable"
+    home.receive(at.receive(home.send(), 0))
+    forged = signed(read_said(home.send())[0], offline.me.identity)
+    assert decode(at.receive(forged, 0), Heard).trouble == "unreadable"
 
 
 def test_nobody_takes_the_role_of_another(invitation):
@@ -370,14 +370,14 @@ def test_nobody_takes_the_role_of_another(invitation):
     parts = [one.me.part for one in (home, phone, till)]
     plan = encode(at.make(parts, [one.commitment for one in (home, till, phone)]))
     with pytest.raises(Misbehaviour, match="a role that no screen"):
-        till.hear(heard(plan))
+        till.receive(heard(plan))
 
 
 # What the first device asked for: one plan for all shows in no words.
 
 
-def begun_at(at, threshold=2) -> Begun:
-    return Begun(
+def begun_at(at, threshold=2) -> PairingSetup:
+    return PairingSetup(
         Wish("solo", "savings", threshold), at.wanted.nodes, at.wanted.people, at.wanted.beside, READY
     )
 
@@ -388,7 +388,7 @@ def test_no_table_puts_its_own_client_in_the_place_of_the_first_devices(invitati
     seats[0].begun = begun_at(table(invitation, seats[0]))
     with pytest.raises(Misbehaviour, match="home-c"):
         meet(table(invitation, seats[0]), *seats)  # whose coordinator and client are others of the same names
-    assert seats[0].opening not in seats[0].say()
+    assert seats[0].opening not in seats[0].send()
 
 
 def test_no_table_changes_what_the_first_device_asked_for(invitation):
@@ -402,12 +402,12 @@ def test_no_table_changes_what_the_first_device_asked_for(invitation):
 def test_no_table_gives_a_till_the_policy_of_an_owner(invitation):
     """All screens would show it, and the same words."""
     seats, at = planned(invitation, set_up="shop")
-    seats[0].begun = Begun(Wish("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
+    seats[0].begun = PairingSetup(Wish("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     loose = tuple(ready_policy(READY["solo"], node.name, roster) for node in roster.nodes)
     with pytest.raises(Misbehaviour, match="other policies"):
-        seats[0].hear(heard(changed(at.plan, policies=loose)))
-    seats[0].hear(heard(at.plan))
+        seats[0].receive(heard(changed(at.plan, policies=loose)))
+    seats[0].receive(heard(at.plan))
 
 
 def test_and_takes_the_plan_that_it_asked_for(invitation):

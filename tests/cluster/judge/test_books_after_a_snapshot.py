@@ -10,8 +10,8 @@ from worlds.wire import Envelope
 from cluster.judge.books import Books
 from cluster.machine.step import Now
 from cluster.messages.kinds import Kind
-from cluster.records.clocks import RecoveredKept, SpendsMoved
-from cluster.records.journal import SignedKept, note
+from cluster.records.clocks import RecoveredRecord, SpendsMoved
+from cluster.records.journal import SignedRecord, note
 from cluster.records.listed import Listed
 from cluster.records.log import NO_WALLET, Record
 
@@ -19,10 +19,10 @@ DAY_MS = 86_400_000
 WALLET = b"w" * 32
 
 
-def signed(label: bytes, at_ms: int) -> SignedKept:
+def signed(label: bytes, at_ms: int) -> SignedRecord:
     spend, nothing = label * 32, (bytes(32), bytes(32), (), ())
     coin = ((spend, 0),)
-    return SignedKept(
+    return SignedRecord(
         at_ms, spend, spend, *nothing, at_ms, bytes(32), 1, coin, 0, (), "", None, b"", b"", 0, 0
     )
 
@@ -54,7 +54,7 @@ def test_a_recovered_node_keeps_its_budgets_closed_after_a_snapshot(days_behind:
     world.run(ms=10_000)
     world.hook = deaf
     world.stop("node0")
-    recovered = RecoveredKept(world.now.wall_ms - days_behind * DAY_MS, confirmed=False)
+    recovered = RecoveredRecord(world.now.wall_ms - days_behind * DAY_MS, confirmed=False)
     world.seats["node0"].disk.append(note(recovered))
     world.restart("node0")
     assert not unlike(world)
@@ -70,7 +70,7 @@ def test_a_recovery_ends_when_a_clock_that_jumped_is_set_right() -> None:
     year_ms, now, node = 365 * DAY_MS, world.now, world.node("node0")
     world.now = Now(now.wall_ms + year_ms, now.monotonic_ms)
     node.tick(world.now, world.entropy())
-    ended = RecoveredKept(world.now.wall_ms, confirmed=False)
+    ended = RecoveredRecord(world.now.wall_ms, confirmed=False)
     node._apply(ended, NO_WALLET)
     world.write("node0", note(ended))
     world.now = now

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
-from cluster.records.clocks import BootKept
-from cluster.records.journal import SignedKept
+from cluster.records.clocks import BootRecord
+from cluster.records.journal import SignedRecord
 from cluster.records.listed import Listed
 from cluster.records.log import NO_WALLET, Body
 from cluster.roster.roster import Roster
@@ -51,7 +51,7 @@ class Node:
     def remembers(self, entry: Body) -> None:
         """As a node does: a record, and what it changes."""
         self.entries.append(entry)
-        if isinstance(entry, SignedKept):
+        if isinstance(entry, SignedRecord):
             self.judge.book(entry, NO_WALLET)
         self.judge.apply(entry, NO_WALLET)
 
@@ -67,7 +67,7 @@ class Node:
         for entry in old:
             self.remembers(entry)
         self.judge.see_clock(self.now)
-        self.remembers(BootKept(self.now.wall_ms, bytes(16)))
+        self.remembers(BootRecord(self.now.wall_ms, bytes(16)))
         self.looks()
 
     # What may happen.
@@ -98,7 +98,7 @@ class Node:
         at_ms, budget_ms = self.now.wall_ms, self.judge.budget_time(self.now)
         nothing = (bytes(32), bytes(32), (), ())
         coin = ((spend, 0),)
-        kept = SignedKept(
+        kept = SignedRecord(
             at_ms, spend, spend, *nothing, budget_ms, bytes(32), 1, coin, 0, (), "", None, b"", b"", 0, 0
         )
         self.signed_ms.append(self.real_ms)

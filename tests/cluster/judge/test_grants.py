@@ -12,14 +12,14 @@ from worlds.evil import signed_by
 from worlds.quorums import DAY_MS, HOUR_MS, Quorums
 from worlds.spends import STRANGER
 
-from cluster.admin.node_handler import NodeDesk, proof_of
+from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.judge.grants import MAX_LIVE, GrantBody, Grants, sign_grant
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.owner_commands import ClockConfirmed, GrantGiven, NothingToAnswer
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import GrantKept, GrantRevoked, note, read
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import GrantRecord, GrantRevoked, note, read
 
 OTHER = b"\x00\x14" + b"\x42" * 20
 NODES = ("node0", "node1", "node2")
@@ -97,7 +97,7 @@ def test_its_end_is_immediate() -> None:
     before = len(q.world.seats["node0"].said)
     q.end("node0", ids["node0"])
     said = q.evil.opened("node0", q.world.seats["node0"].said[before:])
-    assert Kind.WITHDRAW in {letter.header.kind for letter in said}
+    assert Kind.WITHDRAW in {message.header.kind for message in said}
     given = q.ordered(PAIRS[0], subject, entries)
     assert "node0" not in given
     assert q.codes("node0", q.psbt(1_000, 2)) == ("policy-grant",)
@@ -162,9 +162,9 @@ def test_nothing_is_said_before_the_grant_is_written_down() -> None:
     step = world.node("node0").answer(
         GrantGiven(*sign_grant(body, world.seats["node0"].identity.sign)), world.now, world.entropy()
     )
-    kinds = [record.kind for record in step.remember]
+    kinds = [record.kind for record in step.store]
     assert kinds.index("grant") < kinds.index("judged")
-    assert step.say
+    assert step.send
 
 
 class TestLeaks:
@@ -249,7 +249,7 @@ class TestOwner:
         q = Quorums(GRANTS)
         grant_id = q.grant("node0", 1_000)
         entry = next(read(r) for r in q.world.seats["node0"].disk if r.kind == "grant")
-        assert isinstance(entry, GrantKept)
+        assert isinstance(entry, GrantRecord)
         again = GrantGiven(entry.grant, entry.signature)
         with pytest.raises(NothingToAnswer, match="known here already"):
             q.world.answer("node0", again)
@@ -266,20 +266,20 @@ class TestOwner:
             nonce = number.to_bytes(32, "big")
             body = GrantBody(q.wallet.wallet_id, STRANGER, 1, until_ms, 1, "", now_ms, nonce)
             last = sign_grant(body, sign)
-            grants.apply(GrantKept(now_ms, *last), q.wallet.wallet_id)
+            grants.apply(GrantRecord(now_ms, *last), q.wallet.wallet_id)
         body = GrantBody(q.wallet.wallet_id, STRANGER, 1, now_ms + 1, 1, "", now_ms, b"\xff" * 32)
         with pytest.raises(ValueError, match="end one first"):
             grants.check_new(*sign_grant(body, sign), lambda _: ("role0",), now_ms)
 
 
 class TestRecords:
-    def granted(self) -> tuple[Quorums, int, GrantKept]:
+    def granted(self) -> tuple[Quorums, int, GrantRecord]:
         q = Quorums(GRANTS)
         q.grant("node0", 50_000)
         disk = q.world.seats["node0"].disk
         at = next(index for index, record in enumerate(disk) if record.kind == "grant")
         entry = read(disk[at])
-        assert isinstance(entry, GrantKept)
+        assert isinstance(entry, GrantRecord)
         return q, at, entry
 
     def test_a_forged_one_ends_the_start(self) -> None:
@@ -288,7 +288,7 @@ class TestRecords:
         forged = sign_grant(more, q.world.seats["node1"].identity.sign)
         disk = q.world.seats["node0"].disk
         for exact, signature in (forged, (forged[0], entry.signature), (entry.grant, bytes(64))):
-            disk[at] = note(GrantKept(entry.at_ms, exact, signature), q.wallet.wallet_id)
+            disk[at] = note(GrantRecord(entry.at_ms, exact, signature), q.wallet.wallet_id)
             with pytest.raises(ValueError, match="not signed by this node's owner"):
                 q.world.restart("node0")
 
@@ -312,7 +312,7 @@ class TestRecords:
 
     def test_after_a_recovery_what_was_granted_before_is_unusable(self) -> None:
         q, _, _ = self.granted()
-        q.world.seats["node0"].disk.append(note(RecoveredKept(q.world.now.wall_ms, confirmed=False)))
+        q.world.seats["node0"].disk.append(note(RecoveredRecord(q.world.now.wall_ms, confirmed=False)))
         q.world.restart("node0")
         q.world.answer("node0", ClockConfirmed())
         assert q.codes("node0", q.psbt(1_000, 1)) == ("policy-grant-sum",)
@@ -321,23 +321,23 @@ class TestRecords:
         assert q.codes("node0", q.psbt(1_000, 2)) == ()
 
 
-class TestDesk:
+class TestHandler:
     """What the owner's commands ask of a running node."""
 
-    def desk(self, q: Quorums) -> NodeDesk:
-        return NodeDesk(q.world.node("node0"), encode(q.world.roster), q.world.watch.judges["node0"])
+    def handler(self, q: Quorums) -> NodeHandler:
+        return NodeHandler(q.world.node("node0"), encode(q.world.roster), q.world.watch.judges["node0"])
 
-    def say(self, q: Quorums, desk: NodeDesk, request: dict[str, object]) -> dict[str, object]:
-        facts, step = desk.handle(request, q.world.now, q.world.entropy())
+    def send(self, q: Quorums, handler: NodeHandler, request: dict[str, object]) -> dict[str, object]:
+        facts, step = handler.handle(request, q.world.now, q.world.entropy())
         if step is not None:
             q.world.perform("node0", step)
         return cast("dict[str, object]", json.decode(json.encode(facts)))
 
-    def request(self, q: Quorums, desk: NodeDesk) -> dict[str, object]:
+    def request(self, q: Quorums, handler: NodeHandler) -> dict[str, object]:
         now_ms = q.world.now.wall_ms
         body = GrantBody(q.wallet.wallet_id, STRANGER, 80_000, now_ms + DAY_MS, 4, "", now_ms, bytes(32))
         exact, signature = sign_grant(body, q.world.seats["node0"].identity.sign)
-        challenge = self.say(q, desk, {"do": "challenge"})["challenge"]
+        challenge = self.send(q, handler, {"do": "challenge"})["challenge"]
         return {
             "do": "give-grant",
             "grant": exact.hex(),
@@ -347,12 +347,14 @@ class TestDesk:
 
     def test_giving_needs_the_proof_listing_and_ending_do_not(self) -> None:
         q = Quorums(GRANTS)
-        desk = self.desk(q)
+        handler = self.handler(q)
         with pytest.raises(AuthenticationError):
-            self.say(q, desk, self.request(q, desk))
+            self.send(q, handler, self.request(q, handler))
         with pytest.raises(AuthenticationError):
-            self.say(q, desk, proof_of(self.request(q, desk), q.world.seats["node1"].identity.sign))
-        given = self.say(q, desk, proof_of(self.request(q, desk), q.world.seats["node0"].identity.sign))
+            self.send(q, handler, proof_of(self.request(q, handler), q.world.seats["node1"].identity.sign))
+        given = self.send(
+            q, handler, proof_of(self.request(q, handler), q.world.seats["node0"].identity.sign)
+        )
         assert given["sum_sats"] == 80_000
         assert given["here"] == {
             "sum_sats": 40_000,
@@ -364,19 +366,19 @@ class TestDesk:
         subject, request = q.request(q.psbt(30_000, 2))
         q.world.adopt("node1", HEAD + "    then: approve\n")
         assert "node0" in q.order(PAIRS[0], subject, request)
-        listed = self.say(q, desk, {"do": "grants"})["grants"]
+        listed = self.send(q, handler, {"do": "grants"})["grants"]
         assert isinstance(listed, list)
         assert listed[0]["here"]["left_sats"] == 10_000
         assert listed[0]["here"]["left_payments"] == 1
         assert listed[0]["to"].startswith("bcrt1p")
         assert listed[0]["expired"] is False
-        ended = self.say(q, desk, {"do": "end-grant", "id": given["id"]})
+        ended = self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         assert ended == {"id": given["id"], "ended": True}
-        assert self.say(q, desk, {"do": "grants"}) == {"grants": []}
+        assert self.send(q, handler, {"do": "grants"}) == {"grants": []}
         with pytest.raises(StateError, match="ended before"):
-            self.say(q, desk, {"do": "end-grant", "id": given["id"]})
+            self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         with pytest.raises(UsageError):
-            self.say(q, desk, {"do": "end-grant", "id": "12"})
+            self.send(q, handler, {"do": "end-grant", "id": "12"})
 
     def test_without_a_policy_nothing_is_left_of_any(self) -> None:
         q = Quorums("")

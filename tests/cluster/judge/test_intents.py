@@ -11,8 +11,8 @@ from worlds.spends import STRANGER
 from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
-from cluster.messages.codec import BadLetter, Mouth, open_inner, seal_letter
-from cluster.messages.kinds import Decision, Kind, Request, SignedLetter
+from cluster.messages.codec import BadMessage, MessageSigner, open_inner, seal_message
+from cluster.messages.kinds import Decision, Kind, Request, SignedMessage
 from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import read_intent, sign_intent
@@ -67,8 +67,8 @@ def test_a_strangers_is_refused_even_where_any_device_will_do() -> None:
         q.world.seats["node1"].identity,
         q.world.seats["coord"].identity,
     ):
-        mouth = Mouth(stranger, q.world.roster.cluster_id, b"mean" * 4)
-        intent = q.intent(30_000, 1, by=mouth)
+        message_signer = MessageSigner(stranger, q.world.roster.cluster_id, b"mean" * 4)
+        intent = q.intent(30_000, 1, by=message_signer)
         assert q.codes("node0", q.psbt(30_000, 1), intent) == ("policy-intent-device",)
 
 
@@ -157,10 +157,10 @@ def test_a_profile_that_demands_none_still_books_it() -> None:
     assert q.codes("node0", q.psbt(30_000, 1), intent) == ("policy-intent-spent",)
 
 
-class TestLetters:
+class TestMessages:
     """What is no intent for this wallet never reaches the policy."""
 
-    def refused(self, q: Quorums, intent: SignedLetter) -> str:
+    def refused(self, q: Quorums, intent: SignedMessage) -> str:
         """The code with which a client, and a node that is sent it anyway, refuses such a request."""
         body = Request(q.psbt(30_000, 1), "", bytes(32), intent)
         with pytest.raises(BadRequest) as refused:
@@ -173,36 +173,36 @@ class TestLetters:
     def test_of_another_wallet_or_cluster(self) -> None:
         q = Quorums(REQUIRED)
         assert self.refused(q, q.intent(30_000, 1, wallet_id=b"\x05" * 32)) == "intent-wallet"
-        elsewhere = Mouth(q.client, b"\x05" * 32, b"mean" * 4)
+        elsewhere = MessageSigner(q.client, b"\x05" * 32, b"mean" * 4)
         assert self.refused(q, q.intent(30_000, 1, by=elsewhere)) == "intent-cluster"
 
     def test_changed_or_signed_by_another(self) -> None:
         q = Quorums(REQUIRED)
         intent = q.intent(30_000, 1)
-        assert self.refused(q, SignedLetter(intent.letter, bytes(64))) == "letter-signature"
+        assert self.refused(q, SignedMessage(intent.letter, bytes(64))) == "letter-signature"
         more = intent.letter.replace((30_000).to_bytes(2, "big"), (30_001).to_bytes(2, "big"))
         assert more != intent.letter
-        assert self.refused(q, SignedLetter(more, intent.signature)) == "letter-signature"
+        assert self.refused(q, SignedMessage(more, intent.signature)) == "letter-signature"
 
     def test_another_kind_or_one_that_is_addressed(self) -> None:
         q = Quorums(REQUIRED)
         other = q.request(q.psbt(1_000, 2))[1]
         assert self.refused(q, other) in {"letter-kind", "letter-oversize"}
-        letter = open_inner(q.intent(30_000, 1), Kind.INTENT)
-        addressed = msgspec.structs.replace(letter.header, addressee=q.world.seats["node0"].identity.public)
-        assert self.refused(q, seal_letter(addressed, letter.body, q.client)) == "intent-form"
+        message = open_inner(q.intent(30_000, 1), Kind.INTENT)
+        addressed = msgspec.structs.replace(message.header, addressee=q.world.seats["node0"].identity.public)
+        assert self.refused(q, seal_message(addressed, message.body, q.client)) == "intent-form"
 
     def test_alone_nobody_takes_it(self) -> None:
         q = Quorums(REQUIRED)
         intent = q.intent(30_000, 1)
         assert q.evil.hand_over("node0", intent) == []
-        letter = open_inner(intent, Kind.INTENT)
-        assert q.evil.tell("node0", Kind.INTENT, letter.body, wallet_id=q.wallet.wallet_id) == []
+        message = open_inner(intent, Kind.INTENT)
+        assert q.evil.tell("node0", Kind.INTENT, message.body, wallet_id=q.wallet.wallet_id) == []
         complaints = q.world.node("node0").complaints.counts
         assert {code for _, code in complaints} >= {"letter-role"}
         q.world.restart("coord")
-        addressed = msgspec.structs.replace(letter.header, addressee=q.world.seats["coord"].identity.public)
-        sealed = seal_letter(addressed, letter.body, q.client)
+        addressed = msgspec.structs.replace(message.header, addressee=q.world.seats["coord"].identity.public)
+        sealed = seal_message(addressed, message.body, q.client)
         q.world.coordinator.receive(
             q.client.public, sealed.letter, sealed.signature, q.world.now, q.world.entropy()
         )
@@ -229,7 +229,7 @@ class TestLetters:
         q = Quorums(REQUIRED)
         with pytest.raises(ValueError, match="over its cap"):
             sign_intent(
-                q.mouth,
+                q.message_signer,
                 q.wallet.wallet_id,
                 coin(1),
                 ((bytes(10_000), 1),) * 2,
@@ -245,9 +245,11 @@ def test_signed_twice_it_is_the_same_intent() -> None:
     q = Quorums(REQUIRED)
     intent = q.intent(30_000, 1)
     made = read_intent(intent, q.world.roster.cluster_id)
-    assert made.id == read_intent(SignedLetter(intent.letter, intent.signature), q.world.roster.cluster_id).id
+    assert (
+        made.id == read_intent(SignedMessage(intent.letter, intent.signature), q.world.roster.cluster_id).id
+    )
     assert made.device == q.client.public
-    with pytest.raises(BadLetter):
+    with pytest.raises(BadMessage):
         read_intent(intent, bytes(32))
 
 

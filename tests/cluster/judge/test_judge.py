@@ -12,19 +12,19 @@ from worlds.values import replace
 from assent.cli.setup import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
-from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerWord, Words
+from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerReply, Words
 from cluster.judge.policy_judge import CLOCK_EVERY_MS, PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now
 from cluster.messages.codec import encode
-from cluster.messages.kinds import NO_ID, Decision, Request, SignedLetter
+from cluster.messages.kinds import NO_ID, Decision, Request, SignedMessage
 from cluster.process.config import Config
 from cluster.process.party import Party
 from cluster.process.serving_node import serve_node
-from cluster.records.clocks import BootKept, ClockKept, HourKept, RecoveredKept
+from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
 from cluster.records.freezes import FreezeDelayed, FreezeHeard
-from cluster.records.journal import PolicyKept, SignedKept
+from cluster.records.journal import PolicyRecord, SignedRecord
 from cluster.records.listed import Listed
 from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject, describe
@@ -69,25 +69,27 @@ def subject(world: PolicedWorld, label: str, wallet: int = 0) -> Subject:
     return describe(found.with_acks(), body, world.seats["client"].identity.public)
 
 
-def judge_of(world: PolicedWorld, *entries: PolicyKept | RecoveredKept | ClockKept | BootKept) -> PolicyJudge:
+def judge_of(
+    world: PolicedWorld, *entries: PolicyRecord | RecoveredRecord | ClockRecord | BootRecord
+) -> PolicyJudge:
     judge = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, Listed())
     for entry in entries:
         judge.apply(entry, NO_WALLET)
     return judge
 
 
-def in_force(text: str = POLICY) -> PolicyKept:
+def in_force(text: str = POLICY) -> PolicyRecord:
     return kept_policy(text, START.wall_ms, digest=profile_of_text(text).digest)
 
 
-def adopt(judge: PolicyJudge, text: str, wallet_id: bytes = NO_WALLET) -> PolicyKept:
+def adopt(judge: PolicyJudge, text: str, wallet_id: bytes = NO_WALLET) -> PolicyRecord:
     at_ms = START.wall_ms
     return judge.profiles.adopt(Texts(text), wallet_id, at_ms=at_ms, policy_ms=judge.budget_time(START))
 
 
-def signed(judge: PolicyJudge, about: Subject, now: Now) -> SignedKept:
+def signed(judge: PolicyJudge, about: Subject, now: Now) -> SignedRecord:
     """Sign it: book it, and what the records say of it."""
-    kept = SignedKept(
+    kept = SignedRecord(
         now.wall_ms,
         about.request_id,
         about.spend_id,
@@ -120,7 +122,7 @@ def says(judge: PolicyJudge, about: Subject, now: Now = START) -> tuple[Decision
     return said.decision, said.codes
 
 
-YES, NO = OwnerWord(True, START.wall_ms), OwnerWord(False, START.wall_ms)
+YES, NO = OwnerReply(True, START.wall_ms), OwnerReply(False, START.wall_ms)
 APPROVED = (Decision.APPROVE, ("policy-tier",))
 OVER = (Decision.REFUSE, ("policy-velocity-sum",))
 
@@ -235,51 +237,51 @@ def test_time_passes_and_a_jump_does_not(world: PolicedWorld) -> None:
 def test_after_a_restart_time_goes_on_from_the_newest_record(world: PolicedWorld, newest: str) -> None:
     """Never from the wall clock, which whoever restarted the node may have set."""
     at = START.wall_ms + HOUR_MS
-    judge = judge_of(world, BootKept(START.wall_ms, bytes(16)))
+    judge = judge_of(world, BootRecord(START.wall_ms, bytes(16)))
     match newest:
         case "clock":
-            judge.apply(ClockKept(7, at), NO_WALLET)
+            judge.apply(ClockRecord(7, at), NO_WALLET)
         case "recovered":
-            judge.apply(RecoveredKept(at, confirmed=True), NO_WALLET)
+            judge.apply(RecoveredRecord(at, confirmed=True), NO_WALLET)
         case "recovered-unconfirmed":
-            judge.apply(RecoveredKept(at, confirmed=False), NO_WALLET)
+            judge.apply(RecoveredRecord(at, confirmed=False), NO_WALLET)
             at = START.wall_ms
         case "signed":
             about = subject(world, "a")
             judge.apply(replace_budget(signed(judge_of(world), about, START), at), about.wallet.wallet_id)
         case _:
             at = START.wall_ms
-    judge.apply(BootKept(START.wall_ms + 400 * DAY_MS, bytes(16)), NO_WALLET)
+    judge.apply(BootRecord(START.wall_ms + 400 * DAY_MS, bytes(16)), NO_WALLET)
     judge.see_clock(Now(START.wall_ms + 400 * DAY_MS, 77))
     assert judge.clock_in_doubt
     assert judge.budget_time(Now(START.wall_ms + 400 * DAY_MS, 77 + 5_000)) == at + 5_000
 
 
-def replace_budget(kept: SignedKept, budget_ms: int) -> SignedKept:
+def replace_budget(kept: SignedRecord, budget_ms: int) -> SignedRecord:
     """The same, counted at another time."""
     fields = {name: getattr(kept, name) for name in kept.__struct_fields__}
-    return SignedKept(**{**fields, "budget_ms": budget_ms})
+    return SignedRecord(**{**fields, "budget_ms": budget_ms})
 
 
 def test_many_restarts_gain_no_time(world: PolicedWorld) -> None:
     last_ms = START.wall_ms
     for boot in range(50):
-        judge = judge_of(world, BootKept(START.wall_ms, bytes(16)), ClockKept(0, last_ms))
+        judge = judge_of(world, BootRecord(START.wall_ms, bytes(16)), ClockRecord(0, last_ms))
         judge.see_clock(Now(START.wall_ms + boot * DAY_MS, 1_000))
         last_ms = judge.budget_time(Now(START.wall_ms + boot * DAY_MS, 1_100))
     assert START.wall_ms < last_ms <= START.wall_ms + 50 * 100
 
 
 def test_the_owners_confirmation_is_written_down_at_once(world: PolicedWorld) -> None:
-    judge = judge_of(world, ClockKept(0, START.wall_ms))
+    judge = judge_of(world, ClockRecord(0, START.wall_ms))
     now = later(30 * DAY_MS)
     judge.see_clock(now)
     assert judge.clock_in_doubt
     judge.confirm_clock(now)
     assert not judge.clock_in_doubt
-    assert judge.clock_entry(now) == HourKept(now.wall_ms, 0, 0, by_peers=False)
-    judge.apply(HourKept(now.wall_ms, 0, 0, by_peers=False), NO_WALLET)
-    assert judge.clock_entry(now) == ClockKept(now.wall_ms, now.wall_ms)
+    assert judge.clock_entry(now) == HourRecord(now.wall_ms, 0, 0, by_peers=False)
+    judge.apply(HourRecord(now.wall_ms, 0, 0, by_peers=False), NO_WALLET)
+    assert judge.clock_entry(now) == ClockRecord(now.wall_ms, now.wall_ms)
     assert judge.clock_entry(later(CLOCK_EVERY_MS - 1, now)) is None
     assert judge.clock_entry(later(CLOCK_EVERY_MS, now)) is not None
 
@@ -292,7 +294,7 @@ def test_what_an_earlier_program_remembered_by_a_wrong_first_hour_comes_back(
     wrong_ms = START.wall_ms + 365 * DAY_MS
     about = subject(world, "a")
     booked = replace_budget(signed(judge_of(world), about, START), wrong_ms)
-    judge = judge_of(world, BootKept(wrong_ms, bytes(16)), in_force(), ClockKept(START.wall_ms, wrong_ms))
+    judge = judge_of(world, BootRecord(wrong_ms, bytes(16)), in_force(), ClockRecord(START.wall_ms, wrong_ms))
     judge.book(booked, about.wallet.wallet_id)
     judge.apply(booked, about.wallet.wallet_id)
     judge.see_clock(START)
@@ -303,7 +305,7 @@ def test_what_an_earlier_program_remembered_by_a_wrong_first_hour_comes_back(
 
 
 def test_a_freeze_that_release_1_moved_is_read_as_it_was(world: PolicedWorld) -> None:
-    judge, word, who = judge_of(world), SignedLetter(b"", bytes(64)), bytes(32)
+    judge, word, who = judge_of(world), SignedMessage(b"", bytes(64)), bytes(32)
     judge.apply(FreezeHeard(0, word, who, who, 1_000, 2_000, sure=False), NO_WALLET)
     judge.apply(FreezeDelayed(0, who, who, 3_000, 4_000), NO_WALLET)
     assert judge.holds.of(NO_WALLET) == (Hold(who, who, 3_000, 4_000, sure=True),)
@@ -313,14 +315,14 @@ def test_a_freeze_that_release_1_moved_is_read_as_it_was(world: PolicedWorld) ->
 
 
 def test_a_recovered_node_counts_every_budget_as_used_up(world: PolicedWorld) -> None:
-    judge = judge_of(world, RecoveredKept(START.wall_ms, confirmed=False), in_force())
+    judge = judge_of(world, RecoveredRecord(START.wall_ms, confirmed=False), in_force())
     judge.see_clock(START)
     for ms, expected in ((0, OVER), (DAY_MS - 1, OVER), (DAY_MS, APPROVED)):
         for wallet in (0, 1):
             assert says(judge, subject(world, "a", wallet), later(ms)) == expected
     assert (
         says(
-            judge_of(world, in_force(UNLIMITED), RecoveredKept(START.wall_ms, confirmed=False)),
+            judge_of(world, in_force(UNLIMITED), RecoveredRecord(START.wall_ms, confirmed=False)),
             subject(world, "a"),
         )
         == APPROVED
@@ -333,8 +335,8 @@ def test_budgets_come_back_where_the_clock_was_wrong_at_the_recovery(
 ) -> None:
     """Peers and owner set it right minutes later."""
     wrong_ms = START.wall_ms + ahead_ms
-    recovered = RecoveredKept(wrong_ms, confirmed=False)
-    judge = judge_of(world, recovered, BootKept(wrong_ms, bytes(16)), in_force())
+    recovered = RecoveredRecord(wrong_ms, confirmed=False)
+    judge = judge_of(world, recovered, BootRecord(wrong_ms, bytes(16)), in_force())
     judge.see_clock(START)
     judge.confirm_clock(START)
     judge.recovery_entry(START)
@@ -343,7 +345,7 @@ def test_budgets_come_back_where_the_clock_was_wrong_at_the_recovery(
 
 
 def test_a_recovered_node_that_jumps_ahead_is_still_exhausted(world: PolicedWorld) -> None:
-    judge = judge_of(world, RecoveredKept(START.wall_ms, confirmed=False), in_force())
+    judge = judge_of(world, RecoveredRecord(START.wall_ms, confirmed=False), in_force())
     judge.see_clock(START)
     assert says(judge, subject(world, "a"), Now(START.wall_ms + 9 * DAY_MS, START.monotonic_ms + 1)) == OVER
 
@@ -351,13 +353,13 @@ def test_a_recovered_node_that_jumps_ahead_is_still_exhausted(world: PolicedWorl
 def test_a_node_rebuilt_with_its_clock_set_back_is_exhausted_from_its_first_sure_time_on(
     world: PolicedWorld,
 ) -> None:
-    set_back = RecoveredKept(START.wall_ms - 5 * DAY_MS, confirmed=False)
+    set_back = RecoveredRecord(START.wall_ms - 5 * DAY_MS, confirmed=False)
     judge = judge_of(world, set_back, in_force())
     judge.see_clock(START)
     assert judge.recovery_entry(START) is None, "nobody has confirmed the time yet"
     judge.confirm_clock(START)
     entry = judge.recovery_entry(START)
-    assert entry == RecoveredKept(START.wall_ms, confirmed=True)
+    assert entry == RecoveredRecord(START.wall_ms, confirmed=True)
     judge.apply(entry, NO_WALLET)
     assert judge.recovery_entry(START) is None, "once"
     for known in (judge, judge_of(world, set_back, in_force(), entry)):
@@ -373,7 +375,7 @@ def test_a_node_rebuilt_by_a_clock_that_was_ahead_has_its_budgets_after_their_wi
     world: PolicedWorld, ahead_ms: int
 ) -> None:
     wrong_ms = START.wall_ms + ahead_ms
-    rebuilt = (RecoveredKept(wrong_ms, confirmed=False), BootKept(wrong_ms, bytes(16)), in_force())
+    rebuilt = (RecoveredRecord(wrong_ms, confirmed=False), BootRecord(wrong_ms, bytes(16)), in_force())
     judge = judge_of(world, *rebuilt)
     judge.see_clock(START)
     judge.confirm_clock(START)
@@ -386,8 +388,8 @@ def test_a_node_rebuilt_by_a_clock_that_was_ahead_has_its_budgets_after_their_wi
 def test_records_of_a_state_store_that_a_wrong_clock_took_over_are_exhausted_for_one_window(
     world: PolicedWorld, wrong_ms: int
 ) -> None:
-    taken_over = RecoveredKept(START.wall_ms + wrong_ms, confirmed=False)
-    judge = judge_of(world, BootKept(START.wall_ms, bytes(16)), in_force(), taken_over)
+    taken_over = RecoveredRecord(START.wall_ms + wrong_ms, confirmed=False)
+    judge = judge_of(world, BootRecord(START.wall_ms, bytes(16)), in_force(), taken_over)
     judge.see_clock(START)
     assert says(judge, subject(world, "a")) == OVER
     judge.confirm_clock(START)
@@ -399,7 +401,7 @@ def test_records_of_a_state_store_that_a_wrong_clock_took_over_are_exhausted_for
 
 
 def test_what_is_listed_while_the_clock_is_in_doubt_looks_no_older_than_it_is(world: PolicedWorld) -> None:
-    judge = judge_of(world, BootKept(START.wall_ms - 9 * DAY_MS, bytes(16)))
+    judge = judge_of(world, BootRecord(START.wall_ms - 9 * DAY_MS, bytes(16)))
     judge.see_clock(START)
     policy_ms = judge.budget_time(START)
     assert policy_ms < START.wall_ms
@@ -415,19 +417,19 @@ def test_what_is_listed_while_the_clock_is_in_doubt_looks_no_older_than_it_is(wo
 def test_a_policy_record_that_no_longer_loads_is_one_line_at_the_start(
     world: PolicedWorld, tmp_path: Path
 ) -> None:
-    place = DataDir(tmp_path / "home", "regtest")
-    place.create()
-    store = Store.create(place.database)
+    datadir = DataDir(tmp_path / "home", "regtest")
+    datadir.create()
+    store = Store.create(datadir.database)
     seed = Seed(bytes(range(32)))
     exact = encode(world.roster)
     config = Config("node", "node0", "regtest")
-    party = Party(place, config, make_part(config, seed, "", ()), store, world.roster, exact)
-    party.remember(kept_policy(POLICY.replace("schema: 1", "schema: 7"), 1))
+    party = Party(datadir, config, make_part(config, seed, "", ()), store, world.roster, exact)
+    party.append_records(kept_policy(POLICY.replace("schema: 1", "schema: 7"), 1))
     with pytest.raises(StateError) as wrong:
         serve_node(party, seed.keys("regtest"), lambda ready: None)
     store.close()  # as on the way out of a command, while the reading that was cut short still hangs there
     said = str(wrong.value)
-    assert str(place.database) in said
+    assert str(datadir.database) in said
     assert "the policy in force (version 1) no longer loads" in said
     assert "schema 1" in said
     assert "\n" not in said

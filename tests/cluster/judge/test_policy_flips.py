@@ -16,7 +16,7 @@ from worlds.spends import STRANGER
 
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.judge.profiles import Texts
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Decision, Kind, Request, Verdict
 from cluster.node.owner_commands import Answer
 from cluster.records.log import NO_WALLET
@@ -59,7 +59,7 @@ class Asked:
     verdict: Verdict
 
 
-class Desk:
+class Judging:
     """A node, and a client that asks it about a spend of two coins, which pays a friend and somebody else."""
 
     def __init__(self) -> None:
@@ -102,7 +102,7 @@ class Desk:
         world, client = self.world, self.world.seats["client"].identity
         body = Request(self.psbt(), "", self.count.to_bytes(32, "big"))
         subject = describe(self.wallet, body, client.public)
-        self.letter = Mouth(client, world.roster.cluster_id, b"mean" * 4).say(
+        self.letter = MessageSigner(client, world.roster.cluster_id, b"mean" * 4).send(
             Kind.REQUEST,
             world.seats["coord"].identity.public,
             body,
@@ -115,7 +115,7 @@ class Desk:
     def again(self) -> Verdict:
         """What the node says of the same request now."""
         said = self.coordinator.propose("node0", self.letter)
-        verdict = next(letter.body for letter in said if letter.header.kind is Kind.VERDICT)
+        verdict = next(message.body for message in said if message.header.kind is Kind.VERDICT)
         assert isinstance(verdict, Verdict)
         return verdict
 
@@ -127,12 +127,12 @@ class Desk:
 
 
 @pytest.fixture(scope="module")
-def _shared() -> Desk:
-    return Desk()
+def _shared() -> Judging:
+    return Judging()
 
 
 @pytest.fixture
-def desk(_shared: Desk) -> Desk:
+def handler(_shared: Judging) -> Judging:
     if _shared.count > 20:  # a client has a quota
         _shared.open()
     return _shared
@@ -216,34 +216,34 @@ def test_every_condition_is_flipped() -> None:
 
 
 @pytest.mark.parametrize("key", CONDITION_FLIPS)
-def test_each_condition_changes_the_verdict(key: str, desk: Desk) -> None:
+def test_each_condition_changes_the_verdict(key: str, handler: Judging) -> None:
     mild, strict = CONDITION_FLIPS[key]
     for place in sorted(CONDITIONS[key].places):
-        assert desk.ask(tier(key, mild, desk.world, place)).verdict.decision is Decision.APPROVE
-        refused = desk.ask(tier(key, strict, desk.world, place)).verdict
+        assert handler.ask(tier(key, mild, handler.world, place)).verdict.decision is Decision.APPROVE
+        refused = handler.ask(tier(key, strict, handler.world, place)).verdict
         assert (refused.decision, refused.codes) == (Decision.REFUSE, (CONDITIONS[key].tag,))
 
 
 @pytest.mark.parametrize("key", NO_LEAF)
-def test_what_no_spend_of_this_wallet_is(key: str, desk: Desk) -> None:
-    assert desk.ask(tier(key, NO_LEAF[key], desk.world)).verdict.codes == (CONDITIONS[key].tag,)
+def test_what_no_spend_of_this_wallet_is(key: str, handler: Judging) -> None:
+    assert handler.ask(tier(key, NO_LEAF[key], handler.world)).verdict.codes == (CONDITIONS[key].tag,)
 
 
 @pytest.mark.parametrize("key", UNTOLD)
-def test_what_nobody_has_said(key: str, desk: Desk) -> None:
-    assert desk.ask(BASE).verdict.decision is Decision.APPROVE
-    assert desk.ask(tier(key, UNTOLD[key], desk.world)).verdict.codes == (CONDITIONS[key].tag,)
+def test_what_nobody_has_said(key: str, handler: Judging) -> None:
+    assert handler.ask(BASE).verdict.decision is Decision.APPROVE
+    assert handler.ask(tier(key, UNTOLD[key], handler.world)).verdict.codes == (CONDITIONS[key].tag,)
 
 
 @pytest.mark.parametrize("key", NO_SOURCE)
-def test_a_condition_without_a_source_refuses_and_says_so(key: str, desk: Desk) -> None:
+def test_a_condition_without_a_source_refuses_and_says_so(key: str, handler: Judging) -> None:
     for place in sorted(CONDITIONS[key].places):
-        asked = desk.ask(tier(key, NO_SOURCE[key], desk.world, place))
+        asked = handler.ask(tier(key, NO_SOURCE[key], handler.world, place))
         assert (asked.verdict.decision, asked.verdict.codes) == (Decision.REFUSE, (CONDITIONS[key].tag,))
-        assert NO_CHAIN in desk.reasons(asked)
-    denied = desk.ask(f"{BASE}deny:\n  - {{name: never, when: {{{key}: {NO_SOURCE[key]}}}}}\n")
+        assert NO_CHAIN in handler.reasons(asked)
+    denied = handler.ask(f"{BASE}deny:\n  - {{name: never, when: {{{key}: {NO_SOURCE[key]}}}}}\n")
     assert denied.verdict.codes == ("policy-deny",)
-    assert NO_CHAIN in desk.reasons(denied)
+    assert NO_CHAIN in handler.reasons(denied)
 
 
 # Settings.
@@ -286,14 +286,14 @@ def test_every_setting_is_flipped() -> None:
 
 
 @pytest.mark.parametrize("key", SETTING_FLIPS)
-def test_each_setting_changes_the_verdict(key: str, desk: Desk) -> None:
+def test_each_setting_changes_the_verdict(key: str, handler: Judging) -> None:
     mild, strict = SETTING_FLIPS[key]
-    assert desk.ask(setting(key, mild)).verdict.decision is Decision.APPROVE
-    refused = desk.ask(setting(key, strict))
+    assert handler.ask(setting(key, mild)).verdict.decision is Decision.APPROVE
+    refused = handler.ask(setting(key, strict))
     assert refused.verdict.decision is Decision.REFUSE
     assert len(refused.verdict.codes) == 1
     if not mild:
-        assert "no source for the chain" in desk.reasons(refused)
+        assert "no source for the chain" in handler.reasons(refused)
 
 
 # The other parts.
@@ -371,19 +371,19 @@ def test_every_part_is_flipped() -> None:
 
 
 @pytest.mark.parametrize("part", PART_FLIPS)
-def test_each_part_changes_the_verdict(part: str, desk: Desk) -> None:
+def test_each_part_changes_the_verdict(part: str, handler: Judging) -> None:
     mild, strict, decision = PART_FLIPS[part]
-    found = desk.ask(mild).verdict
+    found = handler.ask(mild).verdict
     assert found.decision is Decision.APPROVE, found.codes
-    assert desk.ask(strict).verdict.decision is decision
+    assert handler.ask(strict).verdict.decision is decision
 
 
-def test_the_zone_changes_the_verdict(desk: Desk) -> None:
-    at = datetime.fromtimestamp(desk.world.now.wall_ms // 1000, UTC)
+def test_the_zone_changes_the_verdict(handler: Judging) -> None:
+    at = datetime.fromtimestamp(handler.world.now.wall_ms // 1000, UTC)
     soon = (at.hour + 1) % 24
-    text = tier("hours", f"{at.hour:02}:00-{soon:02}:00", desk.world)
-    assert desk.ask(text).verdict.decision is Decision.APPROVE
-    assert desk.ask(text.replace("zone: UTC", "zone: Asia/Tokyo")).verdict.codes == ("policy-hours",)
+    text = tier("hours", f"{at.hour:02}:00-{soon:02}:00", handler.world)
+    assert handler.ask(text).verdict.decision is Decision.APPROVE
+    assert handler.ask(text.replace("zone: UTC", "zone: Asia/Tokyo")).verdict.codes == ("policy-hours",)
 
 
 @pytest.mark.parametrize(
@@ -391,26 +391,26 @@ def test_the_zone_changes_the_verdict(desk: Desk) -> None:
     [("ask: {within: 4h}", "ask: {within: 1h}"), ("ask: owner", "ask: {match: true}")],
     ids=["within", "match"],
 )
-def test_what_becomes_of_a_yes(mild: str, strict: str, desk: Desk) -> None:
+def test_what_becomes_of_a_yes(mild: str, strict: str, handler: Judging) -> None:
     for action, expected in ((mild, Decision.APPROVE), (strict, Decision.ASK)):
-        asked = desk.ask(then(f"{{{action}}}"))
+        asked = handler.ask(then(f"{{{action}}}"))
         assert asked.verdict.decision is Decision.ASK
-        desk.world.answer("node0", Answer(asked.subject.request_id, True))
-        desk.world.advance(2 * HOUR_MS)
-        assert desk.again().decision is expected
+        handler.world.answer("node0", Answer(asked.subject.request_id, True))
+        handler.world.advance(2 * HOUR_MS)
+        assert handler.again().decision is expected
 
 
-def test_a_wait_that_expires_is_refused_and_one_that_does_not_is_approved(desk: Desk) -> None:
+def test_a_wait_that_expires_is_refused_and_one_that_does_not_is_approved(handler: Judging) -> None:
     for action, expected in (("delay: 1h", Decision.APPROVE), ("delay: 1h, expires: 90min", Decision.REFUSE)):
-        assert desk.ask(then(f"{{wait: {{{action}}}}}")).verdict.decision is Decision.WAIT
-        desk.world.advance(2 * HOUR_MS)
-        assert desk.again().decision is expected
+        assert handler.ask(then(f"{{wait: {{{action}}}}}")).verdict.decision is Decision.WAIT
+        handler.world.advance(2 * HOUR_MS)
+        assert handler.again().decision is expected
 
 
-def test_a_deny_rule_that_freezes_keeps_the_next_spend_too(desk: Desk) -> None:
+def test_a_deny_rule_that_freezes_keeps_the_next_spend_too(handler: Judging) -> None:
     text = deny("when: {sent_above: 1sat}, then: freeze")
-    assert desk.ask(text.replace("freeze", "refuse")).verdict.codes == ("policy-deny",)
-    assert desk.ask(BASE).verdict.decision is Decision.APPROVE
-    assert desk.ask(text).verdict.codes == ("policy-deny",)
-    assert desk.ask(BASE).verdict.codes == ("policy-frozen",)
-    desk.open()
+    assert handler.ask(text.replace("freeze", "refuse")).verdict.codes == ("policy-deny",)
+    assert handler.ask(BASE).verdict.decision is Decision.APPROVE
+    assert handler.ask(text).verdict.codes == ("policy-deny",)
+    assert handler.ask(BASE).verdict.codes == ("policy-frozen",)
+    handler.open()

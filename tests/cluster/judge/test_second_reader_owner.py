@@ -8,7 +8,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.machine.step import Now
 from cluster.node.owner_commands import ClockConfirmed
-from cluster.records.clocks import RecoveredKept
+from cluster.records.clocks import RecoveredRecord
 from cluster.records.log import NO_WALLET
 
 DAY_MS = 86_400_000
@@ -56,7 +56,7 @@ def test_a_grant_of_before_a_recovery_stays_void_when_the_hour_is_corrected() ->
     world.run(ms=25_000)
     node, now = world.node("node0"), world.now
     judge = node._judge.inner
-    node._apply(RecoveredKept(now.wall_ms, confirmed=True), NO_WALLET)
+    node._apply(RecoveredRecord(now.wall_ms, confirmed=True), NO_WALLET)
     for ahead_ms, by_peers in ((30 * DAY_MS, False), (0, True)):
         then = Now(now.wall_ms + ahead_ms, now.monotonic_ms)
         judge.confirm_clock(then, by_peers=by_peers)

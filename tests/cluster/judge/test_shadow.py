@@ -10,12 +10,12 @@ from worlds.values import replace
 from cluster.judge.judgement import NOTHING_SAID
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Profiles
-from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowWord
+from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowVerdict
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import read
 from cluster.records.log import NO_WALLET
-from cluster.records.shadows import ShadowEnded, ShadowKept, ShadowSaid
+from cluster.records.shadows import ShadowEnded, ShadowRecord, ShadowSaid
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
 
@@ -115,7 +115,7 @@ def test_a_new_draft_begins_anew_and_none_says_nothing() -> None:
     assert sign(world, wallet, "a third")
     assert len(said(world, "node0")) == 2
     kinds = [type(read(record)) for record in world.seats["node0"].disk]
-    assert kinds.count(ShadowKept) == 2
+    assert kinds.count(ShadowRecord) == 2
     assert kinds.count(ShadowEnded) == 1
 
 
@@ -151,7 +151,7 @@ def test_a_draft_that_fails_is_a_note_and_nothing_more() -> None:
     draft(world, "node0", STRICTER)
     judge = world.watch.judges["node0"].inner
     assert isinstance(judge, PolicyJudge)
-    judge.shadow.apply(ShadowKept(0, "schema: 99\n", ""), NO_WALLET)
+    judge.shadow.apply(ShadowRecord(0, "schema: 99\n", ""), NO_WALLET)
     assert sign(world, wallet)
     [entry] = said(world, "node0")
     assert entry.codes == (FAILED,)
@@ -166,7 +166,7 @@ def test_a_judgement_is_the_same_with_a_draft_and_without() -> None:
     [ticket] = world.node("node0").signing.tickets.whole.values()
     bare = judge.judge(ticket.subject, NOTHING_SAID, world.now)
     for text in (STRICTER, ASKS, FRIENDS.replace("[friends, own]", "own")):
-        judge.apply(ShadowKept(0, text, ""), NO_WALLET)
+        judge.apply(ShadowRecord(0, text, ""), NO_WALLET)
         found = judge.judge(ticket.subject, NOTHING_SAID, world.now)
         assert found.shadow is not None
         assert replace(found, shadow=None) == bare
@@ -182,5 +182,5 @@ def test_without_a_draft_nothing_is_looked_at() -> None:
     assert isinstance(judge.profiles, Profiles)
     assert not said(world, "node0")
     assert shadow.drafts == {}
-    word = ShadowWord(Decision.ASK, Decision.APPROVE, ("policy-ask",))
+    word = ShadowVerdict(Decision.ASK, Decision.APPROVE, ("policy-ask",))
     assert word.entry(5, b"\x01" * 32) == ShadowSaid(5, b"\x01" * 32, 1, 0, ("policy-ask",), "")

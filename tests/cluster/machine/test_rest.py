@@ -6,7 +6,7 @@ from cluster.machine.rest import LONGEST_MS, Rest
 from cluster.machine.step import Now
 
 
-def test_desks_rest_until_they_are_due_or_disturbed():
+def test_handlers_rest_until_they_are_due_or_disturbed():
     rest, woken = Rest(), []
 
     def wake(turn):

@@ -18,7 +18,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import SIGNATURE_DOMAIN, Mouth, encode, open_letter
+from cluster.messages.codec import SIGNATURE_DOMAIN, MessageSigner, encode, open_message
 from cluster.messages.kinds import (
     KINDS,
     MAX_LETTER_BYTES,
@@ -38,7 +38,7 @@ from cluster.messages.kinds import (
     PolicyRelay,
     Propose,
     Request,
-    SignedLetter,
+    SignedMessage,
 )
 from cluster.messages.offline import BundleAsk
 from cluster.node.owner_commands import Answer, Freeze
@@ -108,7 +108,9 @@ class Stage:
         self.charter = encode(self.world.propose(self.world.charter(1, "other")).charter)
         self.world.run(ms=4_000)
         self.world.hook = lambda envelope: []  # from here on, only the tests speak
-        self.mouth = Mouth(self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4)
+        self.message_signer = MessageSigner(
+            self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
+        )
 
     def sign_with_an_outsider(self) -> None:
         """Two rounds with a participant that is no node, which signs last."""
@@ -143,7 +145,7 @@ class Stage:
         """Everything that nodes say of policies and clocks: a change, a consent, its end, a restart."""
         world = self.world
         proposed = world.propose_policy("node0", POLICY.replace("50_000sat", "60_000sat"))
-        assert any(record.kind == "change-proposed" for record in proposed.remember)
+        assert any(record.kind == "change-proposed" for record in proposed.store)
         world.run(ms=1_000)
         heard = next(iter(world.node("node1").policies.heard.heard))
         world.answer("node1", Answer(heard, True))
@@ -195,24 +197,24 @@ class Stage:
         kind = data.draw(st.sampled_from(sorted(kinds)))
         return data.draw(st.sampled_from(self.sent[kind][-6:]))
 
-    def hand(self, sender: str, addressee: str, letter: bytes) -> None:
+    def hand(self, sender: str, addressee: str, message: bytes) -> None:
         """Hand a letter to a machine, truly signed by its sender; nothing may be raised or newly signed."""
         world = self.world
         seat = world.seats[sender]
-        signature = seat.identity.sign(SIGNATURE_DOMAIN + letter)
+        signature = seat.identity.sign(SIGNATURE_DOMAIN + message)
         machine = world.seats[addressee].machine
         assert machine is not None
         before = len(signed_by(world, addressee))
         start = time.perf_counter()
-        step = machine.receive(seat.identity.public, letter, signature, world.now, world.entropy())
+        step = machine.receive(seat.identity.public, message, signature, world.now, world.entropy())
         assert time.perf_counter() - start < SLOW_S
         world.perform(addressee, step)
         assert len(signed_by(world, addressee)) == before
 
-    def pass_on(self, node: str, kind: Kind, inner: SignedLetter) -> None:
+    def pass_on(self, node: str, kind: Kind, inner: SignedMessage) -> None:
         """Wrap a letter as an evil coordinator would, and hand it to a node."""
         verdict = self.sent[Kind.VERDICT][-1]
-        genuine = SignedLetter(verdict.letter, verdict.signature)
+        genuine = SignedMessage(verdict.letter, verdict.signature)
         wrapped: dict[Kind, tuple[Kind, Body]] = {
             Kind.REQUEST: (Kind.PROPOSE, Propose(inner)),
             Kind.KEYGEN_REQUEST: (Kind.KEYGEN_PROPOSE, KeygenPropose(inner)),
@@ -233,7 +235,7 @@ class Stage:
         }
         outer, body = wrapped[kind]
         keygen = kind in {Kind.KEYGEN_CONSENT, Kind.KEYGEN_REQUEST}
-        signed = self.mouth.say(
+        signed = self.message_signer.send(
             outer,
             self.world.seats[node].identity.public,
             body,
@@ -257,32 +259,32 @@ def changed(data: st.DataObject, body: Any) -> Any:
 
 
 @pytest.mark.slow
-def test_every_kind_of_letter_is_on_the_stage(stage: Stage) -> None:
+def test_every_kind_of_message_is_on_the_stage(stage: Stage) -> None:
     assert set(stage.sent) >= set(KINDS) - RARE - BY_HAND
 
 
-@pytest.mark.parametrize("letter", NASTY, ids=lambda letter: letter[:6].hex() or "empty")
-def test_nasty_bytes_are_complaints(stage: Stage, letter: bytes) -> None:
+@pytest.mark.parametrize("message", NASTY, ids=lambda message: message[:6].hex() or "empty")
+def test_nasty_bytes_are_complaints(stage: Stage, message: bytes) -> None:
     real = stage.sent[Kind.ORDER][-1].letter
     for sender, addressee in WAYS:
-        stage.hand(sender, addressee, letter)
-        stage.hand(sender, addressee, real[:280] + letter)
+        stage.hand(sender, addressee, message)
+        stage.hand(sender, addressee, real[:280] + message)
 
 
-def test_an_oversize_letter_is_not_even_verified(stage: Stage) -> None:
+def test_an_oversize_message_is_not_even_verified(stage: Stage) -> None:
     for sender, addressee in WAYS:
         stage.hand(sender, addressee, bytes(MAX_LETTER_BYTES + 1))
 
 
 def test_signatures_and_keys_of_any_length(stage: Stage) -> None:
     world = stage.world
-    letter = stage.sent[Kind.PROPOSE][-1].letter
+    message = stage.sent[Kind.PROPOSE][-1].letter
     for name in ("node0", "coord", "client"):
         machine = world.seats[name].machine
         assert machine is not None
         for size in (0, 1, 31, 32, 33, 63, 64, 65):
             for key in (bytes(size), world.seats["coord"].identity.public):
-                machine.receive(key, letter, bytes(size), world.now, world.entropy())
+                machine.receive(key, message, bytes(size), world.now, world.entropy())
 
 
 @given(data=st.data())
@@ -293,7 +295,7 @@ def test_random_bytes(stage: Stage, data: st.DataObject) -> None:
 
 @pytest.mark.slow
 @given(data=st.data())
-def test_mutated_letters(stage: Stage, data: st.DataObject) -> None:
+def test_mutated_messages(stage: Stage, data: st.DataObject) -> None:
     """Any real letter with anything changed, signed by its own sender with its own key."""
     envelope = stage.draw(data, stage.sent)
     stage.hand(envelope.sender, envelope.addressee, data.draw(mutated(envelope.letter)))
@@ -313,13 +315,13 @@ def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -
         header[4] = data.draw(
             st.sampled_from([stage.open.subject.request_id, digest(stage.charter), bytes(32)])
         )
-    letter = msgspec.msgpack.encode([header, changed(data, body)])
-    stage.hand(envelope.sender, envelope.addressee, letter)
+    message = msgspec.msgpack.encode([header, changed(data, body)])
+    stage.hand(envelope.sender, envelope.addressee, message)
 
 
 @pytest.mark.slow
 @given(data=st.data())
-def test_mutated_letters_inside_letters(stage: Stage, data: st.DataObject) -> None:
+def test_mutated_messages_inside_messages(stage: Stage, data: st.DataObject) -> None:
     """What an evil client or member signs, and an evil coordinator passes on."""
     envelope = stage.draw(data, INNER)
     kind = envelope.kind
@@ -332,11 +334,11 @@ def test_mutated_letters_inside_letters(stage: Stage, data: st.DataObject) -> No
         body = changed(data, body)
     if data.draw(st.booleans()):
         header[3], header[4] = stage.open.subject.wallet.wallet_id, stage.open.subject.request_id
-    letter = msgspec.msgpack.encode([header, body])
-    stage.hand(envelope.sender, envelope.addressee, letter)
-    signature = stage.world.seats[envelope.sender].identity.sign(SIGNATURE_DOMAIN + letter)
+    message = msgspec.msgpack.encode([header, body])
+    stage.hand(envelope.sender, envelope.addressee, message)
+    signature = stage.world.seats[envelope.sender].identity.sign(SIGNATURE_DOMAIN + message)
     for name in ("node0", "node1"):
-        stage.pass_on(name, kind, SignedLetter(letter, signature))
+        stage.pass_on(name, kind, SignedMessage(message, signature))
 
 
 def test_afterwards_everything_still_works(stage: Stage) -> None:
@@ -350,4 +352,4 @@ def test_afterwards_everything_still_works(stage: Stage) -> None:
     for envelopes in stage.sent.values():
         envelope = envelopes[0]
         public = world.seats[envelope.sender].identity.public
-        assert open_letter(envelope.letter, envelope.signature, public).header.kind is envelope.kind
+        assert open_message(envelope.letter, envelope.signature, public).header.kind is envelope.kind

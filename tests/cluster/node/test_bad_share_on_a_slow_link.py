@@ -8,7 +8,7 @@ import pytest
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import encode, open_letter
+from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import KeygenFault, Kind
 from cluster.node.owner_commands import Answer
 from cluster.node.vault import Vault
@@ -40,7 +40,7 @@ def ended(monkeypatch: pytest.MonkeyPatch, line: Line) -> KeygenFault:
     assert world.run(lambda: making.stage == "failed", ms=50_000), making.stage
     coordinator = world.seats["coord"]
     said = [
-        open_letter(one.letter, one.signature, coordinator.identity.public).body for one in coordinator.said
+        open_message(one.letter, one.signature, coordinator.identity.public).body for one in coordinator.said
     ]
     [fault] = {body for body in said if isinstance(body, KeygenFault)}
     assert fault.code == making.code

@@ -19,9 +19,9 @@ from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.chain import SPLIT, STANDS_STILL, UNHEARD, WENT_BACK
 from cluster.node.owner_commands import ClockConfirmed
-from cluster.records.journal import RosterKept, SignedKept, note, read
+from cluster.records.journal import RosterRecord, SignedRecord, note, read
 from cluster.records.log import Record
-from cluster.records.sources import ChainFactsKept
+from cluster.records.sources import ChainFactsRecord
 from cluster.storage.store import Store
 from policy.budget.bookings import Scope
 from policy.judging.facts import CoinFacts
@@ -71,7 +71,7 @@ class Place:
     def tell(self, news: ChainNews, *names: str) -> None:
         world = self.world
         for name in names or world.node_names:
-            step = world.node(name).hear_chain(news, world.clock(name), world.entropy())
+            step = world.node(name).receive_chain(news, world.clock(name), world.entropy())
             world.perform(name, step)
 
     def judge(self, name: str) -> PolicyJudge:
@@ -106,8 +106,8 @@ def test_with_one_they_judge_and_what_they_went_by_is_on_record(place: Place) ->
     assert place.ask(psbt).final is not None
     for name in place.world.node_names:
         bodies = [read(record) for record in place.world.seats[name].disk]
-        signed = [one for one in bodies if isinstance(one, SignedKept)]
-        facts = [one for one in bodies if isinstance(one, ChainFactsKept)]
+        signed = [one for one in bodies if isinstance(one, SignedRecord)]
+        facts = [one for one in bodies if isinstance(one, ChainFactsRecord)]
         if signed:
             assert signed[0].height == facts[-1].height == 1_000
             assert (facts[-1].where, facts[-1].balance_sats) == ("a node", 100_000)
@@ -213,15 +213,15 @@ def test_what_comes_while_nothing_is_believed_is_still_to_be_counted(place: Plac
     place.tell(place.news())
     behind = replace(place.news(spends=(theirs,)), height=1_002, tip_ms=world.now.wall_ms - 3 * HOUR_MS)
     place.tell(behind)
-    desk = world.node("node0").chain
-    assert (desk.fault, desk.counted_to) == (WENT_BACK, 1_000)
+    handler = world.node("node0").chain
+    assert (handler.fault, handler.counted_to) == (WENT_BACK, 1_000)
     world.stop("node0")
     world.restart("node0")
-    desk = world.node("node0").chain
-    assert desk.counted_to == 1_000
+    handler = world.node("node0").chain
+    assert handler.counted_to == 1_000
     place.tell(replace(behind, tip_ms=world.now.wall_ms))
-    assert desk.counted_to == 1_002
-    assert UNHEARD in desk.alarms(world.now.wall_ms)
+    assert handler.counted_to == 1_002
+    assert UNHEARD in handler.alarms(world.now.wall_ms)
 
 
 def test_what_others_spent_counts_from_when_the_hour_is_known(place: Place) -> None:
@@ -258,15 +258,15 @@ def test_a_word_that_cannot_be_believed_stops_the_rules_and_alarms(place: Place)
 
 
 def test_a_tip_that_stands_still_is_noticed(place: Place) -> None:
-    desk = place.world.node("node0").chain
-    desk._has_blocks = True
+    handler = place.world.node("node0").chain
+    handler._has_blocks = True
     place.tell(place.news())
     place.world.advance(3 * HOUR_MS)
     place.world.run(ms=6_000)
-    assert not desk.fault
+    assert not handler.fault
     place.world.advance(HOUR_MS)
     place.world.run(ms=6_000)
-    assert desk.fault == STANDS_STILL
+    assert handler.fault == STANDS_STILL
 
 
 def test_a_request_waits_for_the_first_word_of_the_source(place: Place) -> None:
@@ -287,7 +287,7 @@ def test_an_audit_finds_the_same(place: Place, tmp_path: Path, capsys: pytest.Ca
     assert place.ask(psbt).final is not None
     for name in (*place.world.node_names, "coord"):
         store = Store.create(tmp_path / f"{name}.sqlite3")
-        store.append([note(RosterKept(0, encode(place.world.roster))), *place.world.seats[name].disk])
+        store.append([note(RosterRecord(0, encode(place.world.roster))), *place.world.seats[name].disk])
         store.close()
     # The roster's record, which no world writes, moves all heads: only the budgets can be looked at.
     _, rules, said = audited(datadirs(tmp_path), capsys)
@@ -299,7 +299,7 @@ def test_an_audit_finds_the_same(place: Place, tmp_path: Path, capsys: pytest.Ca
 
     def altered(record: Record) -> Record:
         facts = read(record)
-        assert isinstance(facts, ChainFactsKept)
+        assert isinstance(facts, ChainFactsRecord)
         return note(structs.replace(facts, height=7), record.wallet_id)
 
     signers = [

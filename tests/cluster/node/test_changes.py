@@ -19,8 +19,8 @@ from cluster.admin.policies import changes_shown
 from cluster.messages.kinds import PolicyChange
 from cluster.node.own_changes import MAX_A_DAY
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.changes import ChangeEnded, ChangeHeard, ChangeProposed, ConsentKept
-from cluster.records.journal import PolicyKept, note
+from cluster.records.changes import ChangeEnded, ChangeHeard, ChangeProposed, ConsentRecord
+from cluster.records.journal import PolicyRecord, note
 from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Direction
 
@@ -38,17 +38,15 @@ def test_the_first_profile_and_a_tighter_one_hold_at_once() -> None:
     world = ChangingWorld()
     assert world.version() == 1
     step = world.propose_policy("node0", tighter(OWNER_ALONE))
-    assert [
-        record.kind for record in step.remember if "policy" in record.kind or "change" in record.kind
-    ] == ["policy"]
+    assert [record.kind for record in step.store if "policy" in record.kind or "change" in record.kind] == [
+        "policy"
+    ]
     assert (world.limit(), world.version()) == ("40_000sat", 2)
-    first, second = (one for one in world.kept("node0", PolicyKept) if isinstance(one, PolicyKept))
+    first, second = (one for one in world.kept("node0", PolicyRecord) if isinstance(one, PolicyRecord))
     assert (second.previous, second.policy_ms) == (first.digest, world.now.wall_ms)
     world.propose_policy("node0", tighter(OWNER_ALONE).replace("sat}", "sat}  # the same"))
     assert world.version() == 3, "a text that means the same is another version"
-    assert not world.propose_policy(
-        "node0", tighter(OWNER_ALONE).replace("sat}", "sat}  # the same")
-    ).remember
+    assert not world.propose_policy("node0", tighter(OWNER_ALONE).replace("sat}", "sat}  # the same")).store
 
 
 @pytest.mark.parametrize("rule", ["nodes: [vault]", "people: {treasurer: 9}", "people: {nobody: 1}"])
@@ -164,7 +162,7 @@ def test_a_clock_in_doubt_stops_the_cooldown_and_a_clock_set_back_shortens_nothi
 def test_a_restart_keeps_the_change_and_shortens_nothing() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.say("node1", pending.terms.id, True)
+    world.send("node1", pending.terms.id, True)
     world.silence_clocks()
     world.stop("node0")
     world.advance(3 * DAY_MS)
@@ -212,7 +210,7 @@ def test_a_looser_profile_needs_the_consents_that_the_one_in_force_names() -> No
     [question] = [one for one in world.node("node1").questions(world.now) if one.subject == pending.terms.id]
     assert any("50_000sat" in line and "60_000sat" in line for line in question.lines)
     assert world.node("node2").questions(world.now) == ()
-    world.say("node1", pending.terms.id, True)
+    world.send("node1", pending.terms.id, True)
     assert (world.limit(), codes(world)) == ("60_000sat", ["in-force"])
     assert world.node("node1").questions(world.now) == ()
 
@@ -221,16 +219,16 @@ def test_only_who_is_named_may_agree() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
     with pytest.raises(NothingToAnswer, match="role2 no say"):
-        world.say("node2", pending.terms.id, True)
+        world.send("node2", pending.terms.id, True)
     with pytest.raises(NothingToAnswer, match="own change"):
-        world.say("node0", pending.terms.id, True)
+        world.send("node0", pending.terms.id, True)
     for author in ("node2", "client", "coord"):
         world.relay("node0", world.consent(world.identity(author), pending.terms.id))
     assert pending.agreed == {world.identity("node0").public}
     assert world.complaints("node0") == ["change-role", "change-stranger"]
 
 
-def test_people_agree_and_cancel_by_letters_of_their_own() -> None:
+def test_people_agree_and_cancel_by_messages_of_their_own() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     ann, bob = world.identity("ann"), world.identity("bob")
     pending = world.loosen(policy=WITH_PEOPLE)
@@ -250,9 +248,9 @@ def test_a_consent_is_for_one_change_of_one_node_about_one_wallet() -> None:
     world = ChangingWorld(WITH_NODES)
     wallet = world.make_wallet()
     pending = world.loosen(policy=WITH_NODES)
-    world.say("node1", pending.terms.id, True)
-    [consent] = [one for one in world.kept("node0", ConsentKept) if isinstance(one, ConsentKept)]
-    world.say("node0", pending.terms.id, False)
+    world.send("node1", pending.terms.id, True)
+    [consent] = [one for one in world.kept("node0", ConsentRecord) if isinstance(one, ConsentRecord)]
+    world.send("node0", pending.terms.id, False)
     world.propose_policy("node0", looser(WITH_NODES))
     world.propose_policy("node0", looser(WITH_NODES), wallet.wallet_id)
     world.propose_policy("node2", looser(WITH_NODES))
@@ -275,8 +273,8 @@ def test_a_repeated_consent_is_written_down_once() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
     for _ in range(3):
-        world.say("node1", pending.terms.id, True)
-    assert len(world.kept("node0", ConsentKept)) == 1
+        world.send("node1", pending.terms.id, True)
+    assert len(world.kept("node0", ConsentRecord)) == 1
 
 
 # Cancelling.
@@ -286,8 +284,8 @@ def test_a_repeated_consent_is_written_down_once() -> None:
 def test_whoever_may_cancels_at_once_and_for_good(name: str) -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.say("node1", pending.terms.id, True)
-    world.say(name, pending.terms.id, False)
+    world.send("node1", pending.terms.id, True)
+    world.send(name, pending.terms.id, False)
     assert codes(world) == ["cancelled"]
     [ended] = world.kept("node0", ChangeEnded)
     assert isinstance(ended, ChangeEnded)
@@ -306,7 +304,7 @@ def test_nobody_else_cancels() -> None:
     pending = world.loosen()
     for name in ("node1", "node2"):
         with pytest.raises(NothingToAnswer, match="no say"):
-            world.say(name, pending.terms.id, False)
+            world.send(name, pending.terms.id, False)
     for author in (world.identity("node1"), world.identity("ann")):
         world.hand_over("coord", author, world.consent(author, pending.terms.id, False))
     assert codes(world) == []
@@ -319,7 +317,7 @@ def test_nobody_else_cancels() -> None:
 def test_a_new_proposal_replaces_the_pending_one() -> None:
     world = ChangingWorld(WITH_NODES)
     first = world.loosen(policy=WITH_NODES)
-    world.say("node1", first.terms.id, True)
+    world.send("node1", first.terms.id, True)
     world.wait(47 * HOUR_MS)
     world.propose_policy("node0", looser(WITH_NODES).replace("60_000sat", "70_000sat"))
     world.run(ms=100)
@@ -353,7 +351,7 @@ def test_a_change_for_one_wallet_is_overtaken_by_the_profile_for_all_that_it_was
     assert (world.limit("node0", wallet.wallet_id), world.limit()) == ("30_000sat", "40_000sat")
     world.propose_policy("node0", OWNER_ALONE.replace("50_000sat", "35_000sat"))
     assert world.limit("node0", wallet.wallet_id) == "30_000sat", "it has its own by now"
-    versions = [one.version for one in world.kept("node0", PolicyKept) if isinstance(one, PolicyKept)]
+    versions = [one.version for one in world.kept("node0", PolicyRecord) if isinstance(one, PolicyRecord)]
     assert versions == [1, 2, 1, 3]
 
 
@@ -379,7 +377,7 @@ def test_proposals_are_bounded_by_the_day() -> None:
     assert len(world.kept("node0", ChangeProposed)) == MAX_A_DAY
 
 
-def test_texts_that_no_letter_could_carry_are_refused_before_anything_is_written() -> None:
+def test_texts_that_no_message_could_carry_are_refused_before_anything_is_written() -> None:
     world = ChangingWorld()
     long = "# " + "x" * 258_000 + "\n"
     with pytest.raises(NothingToAnswer, match="256 KiB"):
@@ -410,14 +408,14 @@ def test_the_rule_of_a_base_holds_for_its_overlay_too() -> None:
     standing = world.node("node0").policies.own.standing(world.pending(), world.now.wall_ms)
     assert (standing.rule.nodes, standing.rule.cooldown_ms) == (("role1",), 48 * HOUR_MS)
     assert standing.missing == ("the owner of role1",)
-    world.say("node1", world.pending().terms.id, True)
+    world.send("node1", world.pending().terms.id, True)
     world.wait(48 * HOUR_MS)
     assert world.limit() == "30_000sat"
     world.restart("node0")
     assert world.limit() == "30_000sat"
 
 
-def heard_letter(world: ChangingWorld, name: str) -> ChangeHeard:
+def heard_message(world: ChangingWorld, name: str) -> ChangeHeard:
     entry = world.kept(name, ChangeHeard)[-1]
     assert isinstance(entry, ChangeHeard)
     return entry
@@ -434,7 +432,7 @@ def test_everybody_hears_of_a_change_and_reads_it_for_themselves() -> None:
         assert isinstance(heard.change, PolicyChange)
         world.restart(name)
         assert world.heard(name).terms == pending.terms
-    assert heard_letter(world, "node1").letter.letter
+    assert heard_message(world, "node1").letter.letter
 
 
 def test_time_that_peers_vouch_for_counts_though_the_machine_was_off() -> None:

@@ -12,12 +12,12 @@ from worlds.wire import Envelope, rough
 from worlds.world import TestIdentity
 
 from cluster.machine.step import Step
-from cluster.messages.kinds import Decision, Kind, PolicyChange, PolicyEnded, PolicyRelay, SignedLetter
+from cluster.messages.kinds import Decision, Kind, PolicyChange, PolicyEnded, PolicyRelay, SignedMessage
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.node.peer_changes import MAX_HEARD
 from cluster.records.changes import ChangeEnded, ChangeHeard
-from cluster.records.journal import PolicyKept, read
+from cluster.records.journal import PolicyRecord, read
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
 
@@ -30,10 +30,10 @@ def announced(world: ChangingWorld, name: str = "node1") -> PolicyChange:
     return world.heard(name).change
 
 
-def carry(world: ChangingWorld, to: str, kind: Kind, letter: SignedLetter) -> None:
+def carry(world: ChangingWorld, to: str, kind: Kind, message: SignedMessage) -> None:
     """The coordinator says that it carries this."""
     coord = world.identity("coord")
-    relay = world.letter(coord, Kind.POLICY_RELAY, PolicyRelay(int(kind), letter), to=to)
+    relay = world.letter(coord, Kind.POLICY_RELAY, PolicyRelay(int(kind), message), to=to)
     world.hand_over(to, coord, relay)
 
 
@@ -80,10 +80,10 @@ def test_the_coordinator_cannot_put_anything_in_force() -> None:
         world.consent(world.identity("client"), pending.terms.id),
     ]
     good = world.consent(world.identity("node1"), pending.terms.id)
-    consents.append(SignedLetter(good.letter, bytes(64)))
-    consents.append(SignedLetter(good.letter.replace(pending.terms.id, b"\x09" * 32), good.signature))
-    for letter in consents:
-        world.relay("node0", letter)
+    consents.append(SignedMessage(good.letter, bytes(64)))
+    consents.append(SignedMessage(good.letter.replace(pending.terms.id, b"\x09" * 32), good.signature))
+    for message in consents:
+        world.relay("node0", message)
     for kind in (Kind.HELLO, Kind.POLICY_RELAY, Kind.POLICY_CHANGE):
         carry(world, "node0", kind, good)
     world.wait(3 * DAY_MS)
@@ -103,12 +103,12 @@ def test_announcements_that_are_dropped_block_a_change_that_needs_a_consent() ->
     assert (world.limit(), world.node("node1").policies.heard.heard) == ("50_000sat", {})
     world.hook = lambda envelope: [envelope]
     world.run(ms=ANNOUNCE_EVERY_MS + 1_000)
-    world.say("node1", pending.terms.id, True)
+    world.send("node1", pending.terms.id, True)
     assert world.limit() == "60_000sat"
 
 
 @pytest.mark.slow
-def test_letters_may_be_lost_repeated_and_altered() -> None:
+def test_messages_may_be_lost_repeated_and_altered() -> None:
     world = ChangingWorld(WITH_NODES, seed=7)
     world.hook = rough(world.random, lose=0.4, repeat=0.3, alter=0.1, late_ms=500)
     pending = world.loosen(policy=WITH_NODES)
@@ -159,7 +159,7 @@ def test_an_old_announcement_is_not_heard_again() -> None:
         record for record in world.seats["node2"].disk if record.kind != "change-heard"
     ]
     world.restart("node2")
-    world.say("node0", world.pending().terms.id, False)
+    world.send("node0", world.pending().terms.id, False)
     world.advance(HOUR_MS)
     carry(world, "node2", Kind.POLICY_CHANGE, entry.letter)
     assert world.node("node2").policies.heard.heard == {}
@@ -223,7 +223,7 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
 def test_a_yes_may_become_a_no_and_never_the_other_way() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.say("node1", pending.terms.id, True)
+    world.send("node1", pending.terms.id, True)
     world.stop("coord")
     world.answer("node1", Answer(pending.terms.id, False))
     with pytest.raises(NothingToAnswer, match="cancelled"):
@@ -258,11 +258,11 @@ def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, momen
 
     def mortal(name: str, step: object) -> None:
         assert isinstance(step, Step)
-        if name == "node0" and not died and kind in {record.kind for record in step.remember}:
+        if name == "node0" and not died and kind in {record.kind for record in step.store}:
             died.append(kind)
             if moment != "before":
-                world.seats[name].disk.extend(step.remember)
-            for outgoing in step.say if moment == "sent" else ():
+                world.seats[name].disk.extend(step.store)
+            for outgoing in step.send if moment == "sent" else ():
                 world.send(name, outgoing)
             world.stop(name)
             return
@@ -274,7 +274,7 @@ def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, momen
             records = [read(record) for record in world.seats["node0"].disk if record.kind == "policy"]
             world.restart("node0")
             last = records[-1]
-            assert isinstance(last, PolicyKept)
+            assert isinstance(last, PolicyRecord)
             assert world.version() == last.version
             world.confirm_clock()
             world.run(ms=ANNOUNCE_EVERY_MS + 1_000)
@@ -316,7 +316,7 @@ def test_a_tightening_ends_standing_approvals_in_the_same_step() -> None:
     assert decision is Decision.APPROVE
     assert digest == world.node("node0").policies.profiles.digest_for(wallet.wallet_id)
     step = world.propose_policy("node0", tighter(OWNER_ALONE))
-    assert {"policy", "judged"} <= {record.kind for record in step.remember}
+    assert {"policy", "judged"} <= {record.kind for record in step.store}
     decision, after = judged(world, request_id)
     assert decision is Decision.REFUSE
     assert after == world.node("node0").policies.profiles.digest_for(wallet.wallet_id) != digest

@@ -53,7 +53,7 @@ class Thief:
         """The coordinator, which is the thief's too, drops what nodes say of their clocks, or carries it again (0)."""
         self.world.hook = lambda envelope: [] if ms and envelope.kind in CLOCKS else [envelope]
 
-    def hears(self, _: int) -> None:
+    def receives(self, _: int) -> None:
         """Another node freezes the wallet, once; it is heard only by a clock that is right."""
         if self.frozen_ms is None:
             self.world.answer("node1", Freeze(self.wallet.wallet_id, everywhere_ms=FREEZE_MS))
@@ -80,7 +80,7 @@ class Thief:
 
 
 ACTIONS: tuple[Callable[[Thief, int], None], ...] = (
-    Thief.sets, Thief.confirms, Thief.is_off, Thief.waits, Thief.silences, Thief.hears, Thief.loosens,
+    Thief.sets, Thief.confirms, Thief.is_off, Thief.waits, Thief.silences, Thief.receives, Thief.loosens,
 )  # fmt: skip
 TIMES = st.sampled_from([0, 0, 0, 1, -1, 2, -2, 60, -60, 23 * 60, -23 * 60, 71 * 60, -71 * 60, 10**6]).map(
     lambda minutes: minutes * 60_000
@@ -101,7 +101,7 @@ def tried(*deeds: tuple[Callable[[Thief, int], None], int]) -> Thief:
 def test_an_hour_that_is_set_back_and_right_again_ends_nothing() -> None:
     """The owner swears that it is four days earlier, and then honest peers say what it is."""
     back = ((Thief.sets, -4 * DAY_MS), (Thief.confirms, 0), (Thief.sets, 0), (Thief.waits, 0))
-    tried((Thief.hears, 0), (Thief.loosens, 0), *back, *back)
+    tried((Thief.receives, 0), (Thief.loosens, 0), *back, *back)
 
 
 def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak() -> None:
@@ -109,7 +109,7 @@ def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak
     tried(
         (Thief.silences, 1),
         (Thief.is_off, 10 * DAY_MS),
-        (Thief.hears, 0),
+        (Thief.receives, 0),
         (Thief.sets, -10 * DAY_MS),
         (Thief.confirms, 0),
         (Thief.loosens, 0),
@@ -123,7 +123,7 @@ def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak
 def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
     """Peers let a clock differ by two minutes: the owner's word between theirs must not make more of them."""
     one = ((Thief.sets, DAY_MS), (Thief.confirms, 0), (Thief.sets, -50_000), (Thief.sets, 50_000))
-    thief = tried((Thief.hears, 0), (Thief.loosens, 0), *one * 10)
+    thief = tried((Thief.receives, 0), (Thief.loosens, 0), *one * 10)
     holds = thief.world.node("node0")._judge.holds
     [hold] = holds.of(thief.wallet.wallet_id)
     left_ms = hold.left_ms(thief.world.node("node0")._judge.budget_time(thief.world.clock("node0")))

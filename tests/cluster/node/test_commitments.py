@@ -12,7 +12,7 @@ from worlds.values import replace
 from worlds.wire import Envelope, honest
 
 from cluster.machine.step import Outgoing
-from cluster.messages.kinds import Decision, Kind, Order, SignedLetter, Verdict
+from cluster.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
 from cluster.records.listed import Listed
 from cluster.records.log import Record
 from cluster.requests.offers import NONCES_USED
@@ -30,7 +30,7 @@ def cosigned_by_two() -> CosignedWorld:
     return CosignedWorld("musig2", coordinators=("coord", "spare"))
 
 
-def refuses(evil: EvilCoordinator, node: str, request: SignedLetter) -> bool:
+def refuses(evil: EvilCoordinator, node: str, request: SignedMessage) -> bool:
     """Whether a node refuses for the nonces' sake, and gives none of its own."""
     [answer] = evil.propose(node, request)
     assert isinstance(answer.body, Verdict)
@@ -70,7 +70,7 @@ def test_two_requests_that_wait_for_an_owner_are_not_both_signed(cosigned: Cosig
     for view, given in zip(views, entries, strict=True):
         about = {"wallet_id": cosigned.wallet.wallet_id, "request_id": view.subject.request_id}
         said += evil.tell("node0", Kind.ORDER, Order(tuple(given), (2,)), **about)
-    assert [letter.header.kind for letter in said] == [Kind.PARTIAL_SIGNATURES, Kind.VERDICT]
+    assert [message.header.kind for message in said] == [Kind.PARTIAL_SIGNATURES, Kind.VERDICT]
     assert len(signed_by(world, "node0")) == 1
 
 

@@ -19,7 +19,7 @@ from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
 from cluster.machine.step import Now
-from cluster.messages.codec import open_letter
+from cluster.messages.codec import open_message
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.owner_commands import Answer, Freeze, NothingToAnswer, Thaw
 from cluster.requests.subject import Subject
@@ -90,7 +90,7 @@ def test_a_late_end_of_a_closed_request_lets_a_node_start() -> None:
     world.request(wallet, payment(wallet, label="another"))
     world.run(ms=10_000)
     key = world.seats["coord"].identity.public
-    final = open_letter(late[0].letter, late[0].signature, key).body
+    final = open_message(late[0].letter, late[0].signature, key).body
     EvilCoordinator(world).tell("node0", Kind.FINAL, final, wallet_id=wallet.wallet_id, request_id=first_id)
     assert world.node("node0").signing.tickets.ended[first_id].state == "final"
     world.restart("node0")
@@ -194,9 +194,9 @@ class History:
         if self.late:
             late = self.random.choice(self.late)
             key = self.world.seats["coord"].identity.public
-            letter = open_letter(late.letter, late.signature, key)
-            about = {"wallet_id": letter.header.wallet_id, "request_id": letter.header.request_id}
-            EvilCoordinator(self.world).tell("node0", Kind.FINAL, letter.body, **about)
+            message = open_message(late.letter, late.signature, key)
+            about = {"wallet_id": message.header.wallet_id, "request_id": message.header.request_id}
+            EvilCoordinator(self.world).tell("node0", Kind.FINAL, message.body, **about)
 
     def restart(self) -> None:
         self.world.restart("node0")

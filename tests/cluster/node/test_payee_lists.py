@@ -12,7 +12,7 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.records.changes import ChangeListsProposed
-from cluster.records.journal import PolicyListsKept, note, read
+from cluster.records.journal import PolicyListsRecord, note, read
 from cluster.records.log import NO_WALLET
 from cluster.settings.files import profile_of_texts
 from cluster.storage.store import MAX_BODY_BYTES
@@ -80,7 +80,7 @@ def test_one_payee_fewer_holds_at_once_and_the_others_stay_as_old(world: Changin
     assert paying(world, "gone") is Decision.REFUSE
     world.perform("node0", world.node("node0").snapshot(world.clock("node0"), world.entropy()))
     standing = [read(record) for record, _ in world.seats["node0"].chain.standing()]
-    assert [one.version for one in standing if isinstance(one, PolicyListsKept)] == [3], (
+    assert [one.version for one in standing if isinstance(one, PolicyListsRecord)] == [3], (
         "no start reads old lists"
     )
     world.restart("node0")
@@ -101,7 +101,7 @@ def test_one_payee_more_waits_and_the_others_hear_of_it_without_the_list(world: 
     assert any("other payees, in a file that is not here" in line for line in question.lines)
     world.restart("node0")
     world.wait(25 * HOUR_MS)
-    world.say("node1", pending.terms.id, True)
+    world.send("node1", pending.terms.id, True)
     assert new in world.node("node0").policies.profiles.listed_since(NO_WALLET)
     propose(world, "node1", texts(STRANGER, new, *OTHERS))
     assert world.complaints("node1") == []
@@ -125,7 +125,7 @@ def test_a_hundred_thousand_payees_fit_a_record_with_their_dates() -> None:
     assert len(record.body) < MAX_BODY_BYTES - 2 * 200_000, "with room for the longest texts"
     again = Profiles(profile_of_texts, "regtest")
     entry = read(record)
-    assert isinstance(entry, PolicyListsKept)
+    assert isinstance(entry, PolicyListsRecord)
     again.apply(entry, NO_WALLET)
     again.settle()
     younger = texts(OTHERS[0], *many[1:])

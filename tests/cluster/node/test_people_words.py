@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from worlds.world import TestIdentity
 
-from cluster.messages.codec import Letter, Mouth, open_inner
+from cluster.messages.codec import Message, MessageSigner, open_inner
 from cluster.messages.kinds import Kind, PersonSays
-from cluster.node.people_replies import MAX_WORDS, PeopleWords
+from cluster.node.people_replies import MAX_WORDS, PeopleReplies
 
 ANN, BOB = TestIdentity("ann"), TestIdentity("bob")
 SPENDS = (b"\x01" * 32, b"\x02" * 32)
@@ -18,20 +18,20 @@ UNTIL_MS = 1_000
 Word = tuple[int, int, int, bool]
 
 
-def letter(word: Word) -> Letter:
+def message(word: Word) -> Message:
     """The word of a person about a spend, as they sign it."""
     person, spend, said_at_ms, yes = word
-    mouth = Mouth((ANN, BOB)[person], b"\x03" * 32, b"boot" * 4)
+    message_signer = MessageSigner((ANN, BOB)[person], b"\x03" * 32, b"boot" * 4)
     body = PersonSays(SPENDS[spend], yes, said_at_ms)
-    signed = mouth.say(Kind.PERSON_SAYS, b"\x04" * 32, body, expires_at_ms=said_at_ms + 500)
+    signed = message_signer.send(Kind.PERSON_SAYS, b"\x04" * 32, body, expires_at_ms=said_at_ms + 500)
     return open_inner(signed, Kind.PERSON_SAYS)
 
 
-def kept(words: list[Word]) -> PeopleWords:
+def kept(words: list[Word]) -> PeopleReplies:
     """A node's memory after it was handed these, in this order."""
-    memory = PeopleWords()
+    memory = PeopleReplies()
     for word in words:
-        said = letter(word)
+        said = message(word)
         if memory.is_news(said):
             memory.keep(said, word[2], UNTIL_MS, 0, PSBT_ID)
     return memory
@@ -66,7 +66,7 @@ def test_time_takes_a_yes_away_and_never_a_no(data: st.DataObject, wall_ms: int)
         assert memory.of(spend, PSBT_ID, wall_ms, begun=True, freezes=0) == early
 
 
-def test_a_yes_ends_with_its_letter_or_its_request() -> None:
+def test_a_yes_ends_with_its_message_or_its_request() -> None:
     for said_at_ms, until_ms in ((100, 600), (900, UNTIL_MS)):
         memory = kept([(0, 0, said_at_ms, True)])
         assert memory.of(SPENDS[0], PSBT_ID, until_ms, begun=False, freezes=0)
@@ -75,8 +75,8 @@ def test_a_yes_ends_with_its_letter_or_its_request() -> None:
 
 def test_a_full_memory_hears_one_no_more() -> None:
     memory = kept([(0, 0, at, True) for at in range(1, MAX_WORDS + 1)])
-    assert not memory.is_news(letter((0, 0, 999, True)))
-    assert memory.is_news(letter((0, 0, 999, False)))
-    memory.keep(letter((0, 0, 999, False)), 0, UNTIL_MS, 0, PSBT_ID)
-    assert not memory.is_news(letter((0, 0, 9999, False)))
-    assert not memory.is_news(letter((0, 0, 9999, True)))
+    assert not memory.is_news(message((0, 0, 999, True)))
+    assert memory.is_news(message((0, 0, 999, False)))
+    memory.keep(message((0, 0, 999, False)), 0, UNTIL_MS, 0, PSBT_ID)
+    assert not memory.is_news(message((0, 0, 9999, False)))
+    assert not memory.is_news(message((0, 0, 9999, True)))

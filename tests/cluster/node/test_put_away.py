@@ -18,16 +18,16 @@ from worlds.twins import unlike
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.admin.node_handler import NodeDesk
+from cluster.admin.node_handler import NodeHandler
 from cluster.errors import StateError, StorageFault
 from cluster.judge.books import Books
 from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import ComplaintKept, SignedKept, note, read
+from cluster.records.journal import ComplaintRecord, SignedRecord, note, read
 from cluster.records.listed import Listed
 from cluster.records.log import Head, Record
-from cluster.records.snapshots import SnapshotKept
+from cluster.records.snapshots import SnapshotRecord
 from cluster.records.standing import snapshot_of
 from cluster.requests.subject import Subject
 from cluster.storage.archive import Archive
@@ -52,12 +52,12 @@ def test_an_open_request_is_found_once_after_a_snapshot() -> None:
     wallet = world.make_wallet()
     request_id = world.request(wallet, payment(wallet)).subject.request_id
     assert world.run(lambda: bool(world.node("node0").questions(world.now)))
-    desk = NodeDesk(world.node("node0"), encode(world.roster), world.watch.judges["node0"])
+    handler = NodeHandler(world.node("node0"), encode(world.roster), world.watch.judges["node0"])
     find = {"do": "find", "prefix": request_id.hex()[:16]}
-    before, _ = desk.handle(find, world.now, world.entropy())
+    before, _ = handler.handle(find, world.now, world.entropy())
     assert len(before["found"]) == 1
     world.snapshot("node0", kept_ms=HOUR_MS)
-    after, _ = desk.handle(find, world.now, world.entropy())
+    after, _ = handler.handle(find, world.now, world.entropy())
     assert len(after["found"]) == 1, "`assent approve`, `reject` and `show` say: several ids start with it"
 
 
@@ -67,7 +67,7 @@ def test_a_request_that_was_put_away_is_found_by_its_whole_id() -> None:
     view = world.request(wallet, payment(wallet))
     assert world.run(lambda: view.final is not None)
     world.run(ms=3_000)
-    desk = NodeDesk(world.node("node0"), encode(world.roster), world.watch.judges["node0"])
+    handler = NodeHandler(world.node("node0"), encode(world.roster), world.watch.judges["node0"])
     world.advance(25 * HOUR_MS)
     world.run(ms=3_000)
     found = []
@@ -75,7 +75,7 @@ def test_a_request_that_was_put_away_is_found_by_its_whole_id() -> None:
         for length in (16, 64):
             prefix = view.subject.request_id.hex()[:length]
             found.append(
-                len(desk.handle({"do": "find", "prefix": prefix}, world.now, world.entropy())[0]["found"])
+                len(handler.handle({"do": "find", "prefix": prefix}, world.now, world.entropy())[0]["found"])
             )
         world.snapshot("node0", kept_ms=HOUR_MS)
     assert view.subject.request_id not in world.node("node0").signing.tickets.ended
@@ -283,9 +283,9 @@ def books_of(archive: Archive) -> Books:
     books = Books(archive)
     for record, _ in archive.standing():
         entry = read(record)
-        if isinstance(entry, SignedKept):
+        if isinstance(entry, SignedRecord):
             books.add(entry, record.wallet_id)
-        elif isinstance(entry, SnapshotKept):
+        elif isinstance(entry, SnapshotRecord):
             books.put_away(entry.booked)
     return books
 
@@ -345,7 +345,7 @@ def test_a_flipped_bit_in_an_old_booking_changes_no_budget(tmp_path: Path, days:
         [body] = database.execute("SELECT body FROM record WHERE height = ?", (second,)).fetchone()
         database.execute("DROP TRIGGER record_is_never_changed")
         entry = read(Record("signed", wallet_id, body))
-        assert isinstance(entry, SignedKept)
+        assert isinstance(entry, SignedRecord)
         altered = encode(replace(entry, budget_ms=entry.budget_ms ^ 1 << 33))
         database.execute("UPDATE record SET body = ? WHERE height = ?", (altered, second))
         database.execute(trigger)
@@ -361,8 +361,8 @@ def test_a_snapshot_holds_no_whole_chain_in_memory() -> None:
 
     def placed(count: int) -> Iterator[tuple[Record, Head]]:
         for height in range(count):
-            letter = SignedLetter(bytes(10_000), bytes(64))
-            yield note(ComplaintKept(0, bytes(32), "x", (letter,))), Head(height + 1, bytes(32))
+            message = SignedMessage(bytes(10_000), bytes(64))
+            yield note(ComplaintRecord(0, bytes(32), "x", (message,))), Head(height + 1, bytes(32))
 
     tracemalloc.start()
     snapshot_of(placed(2_000), Head(2_000, bytes(32)), lambda *_: False, at_ms=0)

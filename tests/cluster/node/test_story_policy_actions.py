@@ -11,7 +11,7 @@ from cluster.devices.client_views import SigningView
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, Kind, PartialSignatures, Verdict
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
-from cluster.records.journal import FrozenKept, NoticeKept, ThawedKept, WaitKept, read
+from cluster.records.journal import FrozenRecord, NoticeRecord, ThawedRecord, WaitRecord, read
 from cluster.records.log import Body
 from cluster.requests.subject import request_number
 from cluster.wallets.wallet import Wallet
@@ -72,7 +72,7 @@ def test_a_spend_waits_and_is_then_signed_by_itself() -> None:
     assert not world.run(lambda: view.final is not None, ms=2 * UNIT_MS - 60_000)
     assert not any(signed_by(world, name) for name in world.node_names)
     assert world.run(lambda: view.final is not None, ms=3 * 60_000)
-    waits = [entry for entry in entries(world, "node0") if isinstance(entry, WaitKept)]
+    waits = [entry for entry in entries(world, "node0") if isinstance(entry, WaitRecord)]
     assert len(waits) == 1
     assert waits[0].spend_id == view.subject.spend_id
 
@@ -194,8 +194,8 @@ def test_a_rule_freezes_the_wallet_and_only_the_owner_thaws_it() -> None:
     assert world.run(lambda: trap.state == "refused")
     for name in world.node_names:
         kinds = [type(entry) for entry in entries(world, name)]
-        assert kinds.count(FrozenKept) == 1
-        assert kinds.count(NoticeKept) == 1
+        assert kinds.count(FrozenRecord) == 1
+        assert kinds.count(NoticeRecord) == 1
     small = ask(world, wallet, "small")
     assert world.run(lambda: small.state == "refused")
     found = verdict(small, world, "node0")
@@ -206,7 +206,7 @@ def test_a_rule_freezes_the_wallet_and_only_the_owner_thaws_it() -> None:
         with pytest.raises(NothingToAnswer, match="frozen already"):
             world.node(name).answer(Freeze(wallet.wallet_id), world.now, world.entropy())
         world.perform(name, world.node(name).answer(Thaw(wallet.wallet_id), world.now, world.entropy()))
-        assert ThawedKept in [type(entry) for entry in entries(world, name)]
+        assert ThawedRecord in [type(entry) for entry in entries(world, name)]
     after = ask(world, wallet, "after")
     assert world.run(lambda: after.final is not None)
 
@@ -234,7 +234,7 @@ def test_a_notice_is_told_once() -> None:
     assert world.run(lambda: view.final is not None)
     world.run(ms=60_000)
     for name in world.node_names:
-        notices = [entry for entry in entries(world, name) if isinstance(entry, NoticeKept)]
+        notices = [entry for entry in entries(world, name) if isinstance(entry, NoticeRecord)]
         assert len(notices) == 1
         assert "friends" in notices[0].text
         world.restart(name)
@@ -290,5 +290,5 @@ def test_every_partial_signature_names_its_policy() -> None:
             assert kept.payments == ((STRANGER, 40_000),)
 
 
-def test_a_partial_signature_letter_carries_the_digest() -> None:
+def test_a_partial_signature_message_carries_the_digest() -> None:
     assert PartialSignatures((bytes(32),), b"\x07" * 32).policy_digest == b"\x07" * 32

@@ -10,7 +10,7 @@ from worlds.rescuing import Rescue, RescueWorld
 from worlds.spends import RESCUE, sweep
 
 from assent.cli.commands import run
-from cluster.messages.codec import stored_letter
+from cluster.messages.codec import stored_message
 from cluster.messages.offline import BundleAsk, Outcome
 from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
 from cluster.offline.envelope import There, unwrap, wrap
@@ -50,13 +50,13 @@ def test_its_owner_may_decline_a_wallet():
     world = SafeWorld()
     view, world.keepers["node2"].yes = world.propose(world.charter()), False
     world.online_owners(view.charter)
-    world.trip()
+    world.round_trip()
     assert world.run(lambda: view.codes == ("keygen-declined",))
 
 
 def pays(world):
     world.switch_off("node1")
-    outcome = world.trip(world.asks(label=world.entropy().hex()), "node2").outcome
+    outcome = world.round_trip(world.asks(label=world.entropy().hex()), "node2").outcome
     world.restart("node1")
     world.later(0)
     return outcome is Outcome.FINAL
@@ -65,7 +65,7 @@ def pays(world):
 def test_a_tighter_policy_holds_at_once():
     world = SafeWorld(safe=LARGE).with_wallet()
     assert pays(world)
-    assert world.trip(policy=PolicyProposed(SMALL)) is None
+    assert world.round_trip(policy=PolicyProposed(SMALL)) is None
     assert not pays(world)
 
 
@@ -82,7 +82,7 @@ def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
         world.answer("node0", Answer(change, yes))
     world.later(2 * DAY_MS - (600_000 if lacks == "time" else 0))
     world.switch_off(*["node1"] * (lacks == "witness"))
-    world.trip(None, "node2")
+    world.round_trip(None, "node2")
     assert pays(world) == (not lacks), world.keepers["node2"].screen
 
 
@@ -93,7 +93,7 @@ def test_it_consents_to_another_node_s_change():
     world.later(3 * DAY_MS)
     changes = world.node("node0").policies.own
     assert changes.pending
-    world.trip()
+    world.round_trip()
     assert world.run(lambda: [one.code for one in changes.ended.values()] == ["in-force"])
 
 
@@ -102,7 +102,7 @@ def test_a_drill_needs_no_other_node_and_proves_this_share_now(scheme):
     world = SafeWorld(scheme=scheme).with_wallet()
     world.switch_off(*world.online)
     nonce = world.entropy()
-    [drilled] = stored_letter(unwrap(world.visit(world.export(drill=nonce))).answer).body.drilled
+    [drilled] = stored_message(unwrap(world.visit(world.export(drill=nonce))).answer).body.drilled
     assert proves_alone(world.wallet, 2, nonce, drilled)
     assert not proves_alone(world.wallet, 2, world.entropy(), drilled)
     assert not proves_alone(world.wallet, 1, nonce, drilled)
@@ -122,14 +122,14 @@ def test_a_rescue_with_one_node_and_the_safe_and_no_coordinator():
     rescue.greet("node0")
     rescue.answer("node0")
 
-    def errand(ask):
+    def phone_request(ask):
         step = node.carry(ask, world.now, world.entropy())
         world.perform("node0", step)
-        rescue.hear("node0", step)
+        rescue.receive("node0", step)
         return node.courier.told
 
-    told = errand(BundleAsk((world.key("node2"),), rescue.subject.request_id.hex()))
-    errand(BundleAsk(answer=unwrap(world.visit(wrap(There(told.bundle)))).answer))
+    told = phone_request(BundleAsk((world.key("node2"),), rescue.subject.request_id.hex()))
+    phone_request(BundleAsk(answer=unwrap(world.visit(wrap(There(told.bundle)))).answer))
     assert rescue.state == "final"
 
 
@@ -169,7 +169,7 @@ def test_a_date_far_ahead_keeps_no_later_change_from_being_counted():
     announces(world, LARGE)
     world.answer("node0", Answer(list(world.node("node0").policies.heard.heard)[-1], True))
     world.later(2 * DAY_MS)
-    world.trip()
+    world.round_trip()
     assert pays(world)
 
 
@@ -184,7 +184,7 @@ def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
     announces(world, LARGE)
     world.answer("node0", Answer(hidden.terms.id, True))
     for is_in_force in (False, True):
-        world.trip()
+        world.round_trip()
         assert bool(world.keepers["node2"].visit.node.policies.own.pending) != is_in_force
         world.later(2 * DAY_MS)
 
@@ -194,7 +194,7 @@ def test_a_cooldown_does_not_run_while_no_owner_could_cancel():
 def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
     small = SMALL.replace("nodes: [role0]", "cancel: [auditor]")
     world = SafeWorld(safe=small, people={"first": ("auditor",)}).with_wallet()
-    world.trip(policy=PolicyProposed(small.replace("10_000sat", "50_000sat")))
+    world.round_trip(policy=PolicyProposed(small.replace("10_000sat", "50_000sat")))
     world.run(ms=100)
     if restarts == "before the no":
         world.restart("coord")
@@ -206,7 +206,7 @@ def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
     if restarts == "after the no":
         world.restart("coord")
     world.later(8 * DAY_MS)
-    world.trip()
+    world.round_trip()
     assert not pays(world)
     world.restart("coord")
     assert not world.coordinator.policies._vetoes

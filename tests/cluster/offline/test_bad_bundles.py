@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 
 from cluster.errors import ClusterError, UsageError
-from cluster.messages.codec import SIGNATURE_DOMAIN, seal_letter, stored_letter
-from cluster.messages.kinds import NO_ID, Decision, Kind, NonceRequest, Order, OrderEntry, SignedLetter
+from cluster.messages.codec import SIGNATURE_DOMAIN, seal_message, stored_message
+from cluster.messages.kinds import NO_ID, Decision, Kind, NonceRequest, Order, OrderEntry, SignedMessage
 from cluster.messages.offline import BundleAsk, Outcome, Quorum
 from cluster.offline.envelope import Back, There, unwrap, wrap
 
@@ -26,7 +26,7 @@ def flipped(data, random):
 
 
 def spoiled(signed, random):
-    return SignedLetter(flipped(signed.letter, random), signed.signature)
+    return SignedMessage(flipped(signed.letter, random), signed.signature)
 
 
 def altered(world, good, random):
@@ -59,9 +59,9 @@ def altered(world, good, random):
     ]:
         yield forged(world, good, quorums=(quorum,))
     yield forged(world, good, quorums=())
-    ask = replace(stored_letter(propose).header, kind=Kind.NONCE_REQUEST, sequence=2**40)
+    ask = replace(stored_message(propose).header, kind=Kind.NONCE_REQUEST, sequence=2**40)
     yield forged(
-        world, good, letters=(propose, seal_letter(ask, NonceRequest(0), world.seats["coord"].identity))
+        world, good, letters=(propose, seal_message(ask, NonceRequest(0), world.seats["coord"].identity))
     )
 
 
@@ -98,8 +98,8 @@ def test_more_than_two_hundred_are_each_refused_with_a_sentence(world):
     goods = [unwrap(world.export(world.asks(label=str(i)))).bundle for i in range(4)]
     file = wrap(There(goods[0]))
     damaged = [flipped(file, random) for _ in range(20)] + [file[:size] for size in (0, 5, 13, 17, 900, -1)]
-    letters = [*altered(world, goods[0], random), *mixed(world, goods), *swapped(world, goods[0]), answer]
-    bad = [*old, *damaged, *(wrap(There(one)) for one in letters)]
+    messages = [*altered(world, goods[0], random), *mixed(world, goods), *swapped(world, goods[0]), answer]
+    bad = [*old, *damaged, *(wrap(There(one)) for one in messages)]
     assert len(set(bad)) >= 200
     before = (keeper.asked, world.signed("node2"))
     for bundle in bad:
@@ -114,23 +114,23 @@ def test_a_date_far_ahead_does_not_shut_the_device(world):
     world.visit(wrap(There(forged(world, empty, made_at_ms=2**43, letters=()))))
     view = world.asks()
     with pytest.raises(UsageError, match="--older"):
-        world.trip(view)
-    assert world.trip(view, older=True).outcome is Outcome.FINAL
-    assert world.trip(world.asks(label="next")).outcome is Outcome.FINAL
+        world.round_trip(view)
+    assert world.round_trip(view, older=True).outcome is Outcome.FINAL
+    assert world.round_trip(world.asks(label="next")).outcome is Outcome.FINAL
 
 
 @pytest.mark.slow
 def test_whatever_its_own_maker_alters_breaks_neither_end():
     world, random = SafeWorld(away=2).with_wallet(), Random(2)
-    world.trip(None, "node1", pool=2)
+    world.round_trip(None, "node1", pool=2)
     pool = unwrap(world.visit(world.export(None, "node2"), pool=2)).answer
     world.hand_in(wrap(Back(pool)))
     bundle = world.export(world.asks(), "node2", "node1")
     answer = unwrap(world.visit(bundle)).answer
 
     def again(signed, name):
-        letter = flipped(signed.letter, random)
-        return SignedLetter(letter, world.seats[name].identity.sign(SIGNATURE_DOMAIN + letter))
+        message = flipped(signed.letter, random)
+        return SignedMessage(message, world.seats[name].identity.sign(SIGNATURE_DOMAIN + message))
 
     outcomes = set()
     for _ in range(60):
@@ -153,10 +153,10 @@ def test_reserved_nonces_serve_only_the_session_that_the_offline_node_signed(wor
     mine, other = (body(one).entry for one in body(bundle).reserved)
     with_me, with_other = (OrderEntry(answer.verdict, one.nonces) for one in answer.signed)
     fresh = OrderEntry(answer.verdict, forged(world, with_me.nonces, {"session_id": NO_ID}))
-    header = replace(stored_letter(bundle).header, kind=Kind.ORDER, addressee=world.key("node0"))
+    header = replace(stored_message(bundle).header, kind=Kind.ORDER, addressee=world.key("node0"))
     for entries in [(mine, with_other), (mine, other, with_me), (mine, fresh), (mine, with_me)]:
         assert not world.signed("node0")
-        order = seal_letter(
+        order = seal_message(
             replace(header, boot_id=world.entropy()[:16]), Order(entries), world.seats["coord"].identity
         )
         step = world.node("node0").receive(
@@ -186,13 +186,13 @@ def test_nonces_that_name_some_session_stall_no_ordinary_order(world):
     bundle = unwrap(world.export(view)).bundle
     answer = body(unwrap(world.visit(wrap(There(bundle)))).answer)
     job, me = world.coordinator.signing.jobs.whole[view.subject.request_id], world.key("node0")
-    header = replace(stored_letter(bundle).header, kind=Kind.ORDER, addressee=me)
+    header = replace(stored_message(bundle).header, kind=Kind.ORDER, addressee=me)
     for verdict in (forged(world, answer.verdict, expires_at_ms=0), answer.verdict):
         assert not world.signed("node0"), "it makes no old approval good"
         order = Order(
             (OrderEntry(job.verdicts[me][1], job.nonces[me][1]), OrderEntry(verdict, answer.signed[0].nonces))
         )
-        said = seal_letter(
+        said = seal_message(
             replace(header, boot_id=world.entropy()[:16]), order, world.seats["coord"].identity
         )
         step = world.node("node0").receive(

@@ -47,7 +47,7 @@ def test_only_a_coordinator_brings_a_bundle_without_payment(world):
 def test_one_witness_shortens_no_cooldown():
     looser = FRIENDS + "change: {cooldown: 48h}\n"
     world = SafeWorld(safe=looser.replace("sent: unlimited", "sent: 10_000sat")).with_wallet()
-    world.trip(policy=PolicyProposed(looser))
+    world.round_trip(policy=PolicyProposed(looser))
     good = unwrap(world.export()).bundle
     first, second = body(good).reserved
     lie = forged(world, first, changes=(replace(body(first).changes[0], known_ms=9 * DAY_MS),))
@@ -60,10 +60,10 @@ def test_one_witness_shortens_no_cooldown():
 def test_a_pool_serves_no_more_after(since):
     world = SafeWorld(away=2).with_wallet()
     for name in world.offline:
-        world.trip(None, name, pool=2)
+        world.round_trip(None, name, pool=2)
     bundle = world.export(world.asks(), "node2", "node1")
     if since == "another pool":
-        world.trip(None, "node2", pool=2)
+        world.round_trip(None, "node2", pool=2)
     else:
         world.seats["node2"].anchor, world.keepers["node2"].accepts = Anchored(fault="it is missing"), True
     with pytest.raises(NonceError, match="does not have the pool"):

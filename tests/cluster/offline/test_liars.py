@@ -8,8 +8,8 @@ from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-from cluster.messages.codec import header_of, seal_letter, stored_letter
-from cluster.messages.kinds import NO_ID, Kind, OrderEntry, PartialSignatures, PolicyChange, SignedLetter
+from cluster.messages.codec import header_of, seal_message, stored_message
+from cluster.messages.kinds import NO_ID, Kind, OrderEntry, PartialSignatures, PolicyChange, SignedMessage
 from cluster.messages.offline import BundleAnswer, BundleAsk, ChangeSeen, Outcome, SignedOffline
 from cluster.node.reserving import MAX_RESERVED
 from cluster.offline.envelope import unwrap
@@ -22,7 +22,7 @@ def lies(world, name, lie, kind=Kind.RESERVED):
     def hook(one):
         if one.sender != name or one.kind is not kind:
             return [one]
-        told = lie(SignedLetter(one.letter, one.signature))
+        told = lie(SignedMessage(one.letter, one.signature))
         return [dataclasses.replace(one, letter=said.letter, signature=said.signature) for said in told]
 
     world.hook = hook
@@ -47,9 +47,9 @@ def as_if_offline(world, view, bundle, *, is_valid=True, **changed):
     nonces = forged(world, found["node1"].nonces, named, pubnonces=pubnonces, **changed)
     header = replace(header_of(nonces.letter), expires_at_ms=world.now.wall_ms + DAY_MS)
     given = PartialSignatures(psigs if is_valid else (b"\x01" * 32,), NO_ID)
-    signed = seal_letter(replace(header, kind=Kind.PARTIAL_SIGNATURES), given, seat.identity)
+    signed = seal_message(replace(header, kind=Kind.PARTIAL_SIGNATURES), given, seat.identity)
     answer = BundleAnswer((), found["node1"].verdict, (SignedOffline((0, 1), nonces, signed),))
-    return seal_letter(replace(header, kind=Kind.BUNDLE_ANSWER), answer, seat.identity)
+    return seal_message(replace(header, kind=Kind.BUNDLE_ANSWER), answer, seat.identity)
 
 
 @pytest.mark.parametrize("lie", ["two words", "expires at once", "ballast"])
@@ -62,7 +62,7 @@ def test_a_node_spoils_no_bundle_by_what_it_reserves(lie):
             return [forged(world, said, earlier), forged(world, said, entry=None)]
         if lie == "ballast":
             return [
-                forged(world, said, changes=(ChangeSeen(NO_ID, 0, SignedLetter(bytes(99_000), bytes(64))),))
+                forged(world, said, changes=(ChangeSeen(NO_ID, 0, SignedMessage(bytes(99_000), bytes(64))),))
             ]
         return [with_nonces(world, said, expires_at_ms=world.now.wall_ms + 100)]
 
@@ -90,7 +90,7 @@ def test_nonces_that_cancel_another_s_spoil_only_their_own_quorum():
 def test_nonces_that_are_copied_take_no_quorum_s_numbers():
     world = SafeWorld(3, 4, away=2).with_wallet()
     for name in world.offline:
-        world.trip(None, name, pool=8)
+        world.round_trip(None, name, pool=8)
     view = world.asks()
     copied = body(entries(world, world.export(view, *world.offline))["node1"].nonces).pubnonces
     world.restart("coord")
@@ -145,7 +145,7 @@ def test_long_announcements_leave_room_for_all_else():
 
     def announce(turn):
         for _ in range(2):
-            turn.tell(Kind.POLICY_CHANGE, world.key("coord"), change, wallet_id=world.entropy())
+            turn.send(Kind.POLICY_CHANGE, world.key("coord"), change, wallet_id=world.entropy())
 
     world.perform("node1", world.node("node1").visited(announce, world.now, world.entropy()))
     world.run(ms=100)
@@ -155,7 +155,7 @@ def test_long_announcements_leave_room_for_all_else():
 def test_pools_fill_no_coordinator_s_disk():
     world = SafeWorld().with_wallet()
     answer = unwrap(world.visit(world.export(), pool=1)).answer
-    [pool] = (one for one in body(answer).letters if stored_letter(one).header.kind is Kind.POOL)
+    [pool] = (one for one in body(answer).letters if stored_message(one).header.kind is Kind.POOL)
     flood = forged(world, answer, letters=tuple(forged(world, pool, place=(0, i)) for i in range(100)))
     for ms, kept in [(0, 8), (0, 8), (DAY_MS, 16)]:
         world.restart("coord")

@@ -49,7 +49,7 @@ def test_by_a_recovery_leaf(kind):
     )
     world = SafeWorld(policy=policy, safe=policy, leaves=leaves).with_wallet()
     view = world.asks(locked(world, 0, sequence=10), leaf="late")
-    assert world.trip(view).outcome is Outcome.FINAL
+    assert world.round_trip(view).outcome is Outcome.FINAL
     assert world.is_paid(view)
 
 
@@ -91,7 +91,7 @@ def test_lost_nonces_mean_another_export(world):
         world.restart(name)
     world.run(ms=6_000)
     assert world.hand_in(answer).outcome is Outcome.NONCES_LOST
-    assert world.trip(view).outcome is Outcome.FINAL
+    assert world.round_trip(view).outcome is Outcome.FINAL
 
 
 def test_nonces_are_kept_no_longer_than_the_request(world):
@@ -109,7 +109,7 @@ def test_the_online_nodes_judge_again_when_the_answer_comes(world):
     assert not world.signed("node0") + world.signed("node1")
 
 
-def test_no_trip_before_a_yes_and_no_second_one_when_it_has_grown_old():
+def test_no_round_trip_before_a_yes_and_no_second_one_when_it_has_grown_old():
     world = SafeWorld(policy=FRIENDS.replace("then: approve", "then: {ask: {within: 1h}}")).with_wallet()
     world.answer("node0", ClockConfirmed())
     view = world.asks()
@@ -135,31 +135,31 @@ def test_the_owner_is_always_asked_and_may_take_a_no_back(world):
 def test_it_signs_only_in_the_company_that_its_policy_wants():
     world = SafeWorld(policy=WITH_SAFE, safe=needing("role1")).with_wallet()
     view = world.asks()
-    world.trip(view)
+    world.round_trip(view)
     assert world.is_paid(view)
     assert (view.signed.signers, len(world.signed("node2"))) == ((1, 2), 1)
     world.switch_off("node1")
     with pytest.raises(UsageError, match="none of its quorums"):
-        world.trip(world.asks(label="another"))
+        world.round_trip(world.asks(label="another"))
 
 
 def test_people_s_words_travel_in_the_bundle():
     safe = FRIENDS.replace("then: approve", "then: {ask: {people: {treasurer: 1}}}")
     world = SafeWorld(policy=WITH_SAFE, safe=safe, people={"first": ("treasurer",)}).with_wallet()
     view = world.asks()
-    assert world.trip(view).outcome is Outcome.REFUSED
+    assert world.round_trip(view).outcome is Outcome.REFUSED
     world.says("first", view.subject.request_id, True)
     world.run(ms=100)
-    assert world.trip(view).outcome is Outcome.FINAL
+    assert world.round_trip(view).outcome is Outcome.FINAL
 
 
 @pytest.mark.parametrize("window", ["lifetime", "24h"])
 def test_the_time_in_a_bundle_refills_no_budget(window):
     safe = FRIENDS.replace("velocity: unlimited", f"velocity: [{{window: {window}, sum: 100_000sat}}]")
     world = SafeWorld(policy=WITH_SAFE, safe=safe).with_wallet()
-    assert world.trip(world.asks()).outcome is Outcome.FINAL
+    assert world.round_trip(world.asks()).outcome is Outcome.FINAL
     world.later(400 * DAY_MS)
-    assert world.trip(world.asks(label="another")).outcome is Outcome.REFUSED
+    assert world.round_trip(world.asks(label="another")).outcome is Outcome.REFUSED
     assert "velocity" in str(world.keepers["node2"].screen)
 
 
@@ -176,7 +176,9 @@ def test_blocks_are_counted_between_the_lock_times_that_it_signed():
         policy=WITH_SAFE, safe=FRIENDS.replace("limits:", "limits:\n  pace: {min_blocks: 144}")
     ).with_wallet()
     tried = [(0,), (1_000,), (1_143,), (999,), (2_000, 0xFFFFFFFF), (1_700_000_000,), (1_144,), (1_145,)]
-    signed = [one for one in tried if world.trip(world.asks(locked(world, *one))).outcome is Outcome.FINAL]
+    signed = [
+        one for one in tried if world.round_trip(world.asks(locked(world, *one))).outcome is Outcome.FINAL
+    ]
     assert signed == [(1_000,), (1_144,)]
 
 
@@ -206,17 +208,17 @@ def test_a_restored_disk_repeats_no_nonce_and_is_found_out(world):
     disk[:] = image
     view = world.asks(label="another")
     with pytest.raises(StateError, match="older copy"):
-        world.trip(view)
+        world.round_trip(view)
     assert not world.signed("node2")
     keeper.accepts = True
-    assert world.trip(view).outcome is Outcome.FINAL
+    assert world.round_trip(view).outcome is Outcome.FINAL
     assert "recovered" in {record.kind for record in disk}, "its budgets count as used up"
 
 
 def test_without_its_anchor_it_signs_nothing(world):
     world.seats["node2"].anchor = Anchored(fault="/media/key/anchor is missing")
     with pytest.raises(StateError, match="is missing"):
-        world.trip(world.asks())
+        world.round_trip(world.asks())
 
 
 def test_a_node_that_has_not_approved_reserves_nothing():

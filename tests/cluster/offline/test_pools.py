@@ -16,7 +16,7 @@ BOTH = ("node3", "node4")
 def pooled(size=32, **more):
     world = SafeWorld(3, 5, away=2, policy=needing("role3, role4"), **more).with_wallet()
     for name in BOTH if size else ():
-        world.trip(None, name, pool=size)
+        world.round_trip(None, name, pool=size)
     return world
 
 
@@ -46,10 +46,10 @@ def test_three_of_five_with_one_visit_to_each(scheme):
 def test_all_devices_offline_from_the_key_to_a_payment():
     world = SafeWorld(2, 3, away=3).with_wallet()
     for name in world.offline:
-        world.trip(None, name, pool=4)
+        world.round_trip(None, name, pool=4)
     view = world.asks()
-    world.trip(view, "node0", "node2")
-    assert world.trip(view, "node2", "node0").outcome is Outcome.FINAL
+    world.round_trip(view, "node0", "node2")
+    assert world.round_trip(view, "node2", "node0").outcome is Outcome.FINAL
     assert world.is_paid(view)
 
 
@@ -142,7 +142,7 @@ def test_a_pool_meets_a_demand_only_where_its_maker_must_sign(scheme, t, signs):
     policy = needing("role3")
     world = SafeWorld(t, 4, away=2, policy=policy, safe=policy, scheme=scheme).with_wallet()
     for name in world.offline:
-        world.trip(None, name, pool=4)
+        world.round_trip(None, name, pool=4)
     bundle = world.export(world.asks(), *world.offline)
     with nullcontext() if signs else pytest.raises(UsageError, match="role3"):
         world.visit(bundle, "node2")

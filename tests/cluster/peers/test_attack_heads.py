@@ -23,18 +23,18 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.wire import Envelope, Hook, honest
 
-from cluster.machine.turn import LETTER_LIFE_MS
-from cluster.messages.codec import Letter, Mouth, header_of
+from cluster.machine.turn import MESSAGE_LIFE_MS
+from cluster.messages.codec import Message, MessageSigner, header_of
 from cluster.messages.heads import MAX_WALLETS, TAG_BYTES, Heartbeat, WalletBeat
-from cluster.messages.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedLetter
+from cluster.messages.kinds import MAX_NODES, Beats, HeadAsk, HeadRelay, Kind, SignedMessage
 from cluster.messages.statements import statement_of
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.heads import ANSWER_EVERY_MS, REBUILT_MS
 from cluster.peers.heartbeats import KEEP_BYTES, KEEP_EVERY_MS, MAX_SETTLED
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
-from cluster.records.clocks import RecoveredKept
-from cluster.records.heads import LineageKept, PeerHeads
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.heads import LineageRecord, PeerHeads
 from cluster.records.journal import note, read
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from curve import tagged_hash
@@ -43,22 +43,25 @@ from curve import tagged_hash
 def heartbeat(evil: EvilCoordinator, name: str) -> Heartbeat:
     """The newest heartbeat of a node."""
     said = evil.opened(name, evil.world.seats[name].said)
-    return [letter.body for letter in said if isinstance(letter.body, Heartbeat)][-1]
+    return [message.body for message in said if isinstance(message.body, Heartbeat)][-1]
 
 
-def is_beat(letter: Letter) -> bool:
-    return letter.header.kind is Kind.HEARTBEAT
+def is_beat(message: Message) -> bool:
+    return message.header.kind is Kind.HEARTBEAT
 
 
 def test_what_a_node_said_in_another_cluster_puts_it_into_no_quarantine() -> None:
     """Words that serve in two clusters are one identity, and a peer of both has letters of both."""
     liar = Answers()
-    mouth = Mouth(liar.world.seats["node0"].identity, b"elsewhere".ljust(32), b"life" * 4)
+    message_signer = MessageSigner(liar.world.seats["node0"].identity, b"elsewhere".ljust(32), b"life" * 4)
     further = msgspec.structs.replace(heartbeat(liar.evil, "node0"), chain_height=10_000)
-    strange = mouth.say(
-        Kind.HEARTBEAT, liar.evil.mouth.public, further, expires_at_ms=liar.world.now.wall_ms + 60_000
+    strange = message_signer.send(
+        Kind.HEARTBEAT,
+        liar.evil.message_signer.public,
+        further,
+        expires_at_ms=liar.world.now.wall_ms + 60_000,
     )
-    liar.say("node1", strange)
+    liar.send("node1", strange)
     assert quarantine(liar.world) is None
     assert "letter-cluster" in liar.complaints
     assert not liar.settled, "it is no answer either"
@@ -68,16 +71,18 @@ def test_a_heartbeat_of_another_cluster_is_none_here() -> None:
     world, _ = made()
     world.run(ms=20_000)
     evil, node = EvilCoordinator(world), world.seats["node1"].identity
-    mouth = Mouth(node, b"elsewhere".ljust(32), b"life" * 4)
+    message_signer = MessageSigner(node, b"elsewhere".ljust(32), b"life" * 4)
     further = msgspec.structs.replace(heartbeat(evil, "node1"), chain_height=10_000)
-    strange = mouth.say(Kind.HEARTBEAT, evil.mouth.public, further, expires_at_ms=world.now.wall_ms + 60_000)
+    strange = message_signer.send(
+        Kind.HEARTBEAT, evil.message_signer.public, further, expires_at_ms=world.now.wall_ms + 60_000
+    )
     evil.tell("node0", Kind.BEATS, Beats((strange,)))
     peer = world.node("node0").beats.peers[node.public]
     assert b"life" * 4 not in {said.boot_id for said in peer.lives.statements}
     assert {code for _, code in world.node("node0").complaints.counts} == {"letter-cluster"}
 
 
-def padded(evil: EvilCoordinator, height: int) -> SignedLetter:
+def padded(evil: EvilCoordinator, height: int) -> SignedMessage:
     """A heartbeat of node1's own hand, filled up with wallets and echoes of nobody, which claims ever more deeds."""
     world, true = evil.world, heartbeat(evil, "node1")
     body = msgspec.structs.replace(
@@ -87,10 +92,12 @@ def padded(evil: EvilCoordinator, height: int) -> SignedLetter:
         wallets=tuple(WalletBeat(bytes([i]) * 32, bytes(32), False) for i in range(MAX_WALLETS)),
         echoes=(b"nobody's",) * MAX_NODES,
     )
-    mouth = Mouth(
+    message_signer = MessageSigner(
         world.seats["node1"].identity, world.roster.cluster_id, b"evil" + height.to_bytes(12, "big")
     )
-    return mouth.say(Kind.HEARTBEAT, evil.mouth.public, body, expires_at_ms=world.now.wall_ms + 60_000)
+    return message_signer.send(
+        Kind.HEARTBEAT, evil.message_signer.public, body, expires_at_ms=world.now.wall_ms + 60_000
+    )
 
 
 @pytest.mark.slow
@@ -122,11 +129,13 @@ def test_a_heartbeat_that_was_kept_back_speaks_for_nobody(life: str) -> None:
     world.run(ms=20_000)
     evil, node = EvilCoordinator(world), world.seats["node1"].identity
     silent = msgspec.structs.replace(heartbeat(evil, "node1"), echoes=())
-    old, new = (Mouth(node, world.roster.cluster_id, life) for life in (b"old!" * 4, b"new!" * 4))
+    old, new = (MessageSigner(node, world.roster.cluster_id, life) for life in (b"old!" * 4, b"new!" * 4))
 
-    def says(mouth: Mouth, height: int) -> SignedLetter:
+    def says(message_signer: MessageSigner, height: int) -> SignedMessage:
         body = msgspec.structs.replace(silent, chain_height=silent.chain_height + height)
-        return mouth.say(Kind.HEARTBEAT, evil.mouth.public, body, expires_at_ms=world.now.wall_ms + 60_000)
+        return message_signer.send(
+            Kind.HEARTBEAT, evil.message_signer.public, body, expires_at_ms=world.now.wall_ms + 60_000
+        )
 
     first, kept_back = says(old, 1), says(old if life == "earlier" else new, 2)
     newest = says(new, 3)
@@ -142,16 +151,18 @@ def test_questions_of_earlier_lives_do_not_use_up_the_answers_of_this_one() -> N
     world, _ = made()
     evil = EvilCoordinator(world)
 
-    def ask(life: bytes, at_ms: int) -> SignedLetter:
-        mouth = Mouth(world.seats["node1"].identity, world.roster.cluster_id, life)
-        return mouth.say(Kind.HEAD_ASK, evil.mouth.public, HeadAsk(1), expires_at_ms=at_ms + LETTER_LIFE_MS)
+    def ask(life: bytes, at_ms: int) -> SignedMessage:
+        message_signer = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, life)
+        return message_signer.send(
+            Kind.HEAD_ASK, evil.message_signer.public, HeadAsk(1), expires_at_ms=at_ms + MESSAGE_LIFE_MS
+        )
 
-    def answered(asked: SignedLetter) -> bool:
+    def answered(asked: SignedMessage) -> bool:
         told = evil.tell("node0", Kind.HEAD_RELAY, HeadRelay(int(Kind.HEAD_ASK), asked))
-        return any(letter.header.kind is Kind.HEAD_SAID for letter in told)
+        return any(message.header.kind is Kind.HEAD_SAID for message in told)
 
     old = [ask(bytes([life]) * 16, world.now.wall_ms) for life in range(1, LIVES_ANSWERED + 1)]
-    world.advance(LETTER_LIFE_MS + CLOCK_SKEW_MS + ANSWER_EVERY_MS)
+    world.advance(MESSAGE_LIFE_MS + CLOCK_SKEW_MS + ANSWER_EVERY_MS)
     assert not any(answered(asked) for asked in old)
     assert answered(ask(b"now!" * 4, world.now.wall_ms))
 
@@ -162,12 +173,15 @@ def test_a_question_of_an_earlier_life_repeated_without_end_leaves_the_present_o
     evil = EvilCoordinator(world)
 
     def answered(life: bytes, attempt: int) -> bool:
-        mouth = Mouth(world.seats["node1"].identity, world.roster.cluster_id, life)
-        asked = mouth.say(
-            Kind.HEAD_ASK, evil.mouth.public, HeadAsk(attempt), expires_at_ms=world.now.wall_ms + MINUTE_MS
+        message_signer = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, life)
+        asked = message_signer.send(
+            Kind.HEAD_ASK,
+            evil.message_signer.public,
+            HeadAsk(attempt),
+            expires_at_ms=world.now.wall_ms + MINUTE_MS,
         )
         told = evil.tell("node0", Kind.HEAD_RELAY, HeadRelay(int(Kind.HEAD_ASK), asked))
-        return any(letter.header.kind is Kind.HEAD_SAID for letter in told)
+        return any(message.header.kind is Kind.HEAD_SAID for message in told)
 
     for attempt in (1, 2, 3):
         world.advance(ANSWER_EVERY_MS)
@@ -178,17 +192,17 @@ def test_a_question_of_an_earlier_life_repeated_without_end_leaves_the_present_o
 # An evil coordinator beside an honest one that carries everything.
 
 
-def lived_often(lives: int) -> tuple[Unvouched, dict[str, list[SignedLetter]]]:
+def lived_often(lives: int) -> tuple[Unvouched, dict[str, list[SignedMessage]]]:
     """Two coordinators, and two nodes that started so often; a heartbeat of each life that ended."""
     world = Unvouched(2, 3, coordinators=("coord", "other"))
     world.make_wallet()
-    ended: dict[str, list[SignedLetter]] = {"node0": [], "node1": []}
+    ended: dict[str, list[SignedMessage]] = {"node0": [], "node1": []}
     for _ in range(lives):
         world.run(ms=12_000)
         for name, beats in ended.items():
             evil = EvilCoordinator(world)
             said = evil.opened(name, world.seats[name].said[-40:])
-            beats.append([letter.signed for letter in said if is_beat(letter)][-1])
+            beats.append([message.signed for message in said if is_beat(message)][-1])
             world.stop(name)
             world.restart(name)
     world.run(ms=30_000)
@@ -211,7 +225,7 @@ def silent_ms(world: Unvouched) -> int:
     return world.now.monotonic_ms - min(0 if one is None else one for one in heard)
 
 
-def test_letters_of_lives_long_past_do_not_silence_two_nodes_for_good() -> None:
+def test_messages_of_lives_long_past_do_not_silence_two_nodes_for_good() -> None:
     """Each took the other's past for its present and echoed that, so that neither heard of itself any more."""
     world, ended = lived_often(8)
     assert silent_ms(world) < 20_000
@@ -225,7 +239,7 @@ def test_letters_of_lives_long_past_do_not_silence_two_nodes_for_good() -> None:
     assert silent_ms(world) < 20_000
 
 
-def test_a_letter_of_a_past_life_repeated_hides_nobody_who_starts() -> None:
+def test_a_message_of_a_past_life_repeated_hides_nobody_who_starts() -> None:
     world, ended = lived_often(2)
     for name in world.node_names:
         world.stop(name)
@@ -249,15 +263,15 @@ def test_what_an_owner_settled_of_a_peer_is_not_found_again_at_the_next_start() 
 
     def says(life: bytes, sequence: int, height: int) -> None:
         """A heartbeat that echoes the newest one of node0."""
-        beats = [letter for letter in evil.opened("node0", world.seats["node0"].said) if is_beat(letter)]
+        beats = [message for message in evil.opened("node0", world.seats["node0"].said) if is_beat(message)]
         tag = tagged_hash("assent/heartbeat", beats[-1].signed.signature)[:TAG_BYTES]
         body = msgspec.structs.replace(
             heartbeat(evil, "node1"), chain_height=height, deeds=height, echoes=(tag,) * 3
         )
-        mouth = Mouth(peer, world.roster.cluster_id, life)
+        message_signer = MessageSigner(peer, world.roster.cluster_id, life)
         for _ in range(sequence):
-            signed = mouth.say(
-                Kind.HEARTBEAT, evil.mouth.public, body, expires_at_ms=world.now.wall_ms + 60_000
+            signed = message_signer.send(
+                Kind.HEARTBEAT, evil.message_signer.public, body, expires_at_ms=world.now.wall_ms + 60_000
             )
         evil.tell("node0", Kind.BEATS, Beats((signed,)))
         world.run(ms=KEEP_EVERY_MS)
@@ -288,15 +302,19 @@ def test_a_peer_that_is_doubted_and_settles_it_itself_for_ever_fills_no_disk() -
     echo = heartbeat(evil, "node1")
     before = len(world.seats["node0"].disk)
     for round_ in range(3 * MAX_SETTLED):
-        letters = []
+        messages = []
         for life in range(3):  # two ends of one chain, and then a new lineage
-            mouth = Mouth(world.seats["node1"].identity, world.roster.cluster_id, bytes([round_, life]) * 8)
+            message_signer = MessageSigner(
+                world.seats["node1"].identity, world.roster.cluster_id, bytes([round_, life]) * 8
+            )
             lineage = round_ + (life == 2)
             body = msgspec.structs.replace(echo, lineage=lineage, chain_height=10**6)
-            letters.append(
-                mouth.say(Kind.HEARTBEAT, evil.mouth.public, body, expires_at_ms=world.now.wall_ms + 60_000)
+            messages.append(
+                message_signer.send(
+                    Kind.HEARTBEAT, evil.message_signer.public, body, expires_at_ms=world.now.wall_ms + 60_000
+                )
             )
-        evil.tell("node0", Kind.BEATS, Beats(tuple(letters)))
+        evil.tell("node0", Kind.BEATS, Beats(tuple(messages)))
     doubt = world.node("node0").beats.peers[world.seats["node1"].identity.public].doubt
     assert doubt is not None
     assert doubt.code == ROLLED_BACK, "and its owner's word still ends it"
@@ -311,10 +329,10 @@ def test_a_recovered_node_says_nothing_of_its_chain_before_it_knows_its_lineage(
     kept = [record for record in disk if record.kind in kinds]
     world.request(wallet, payment(wallet, label="asked meanwhile"))
     already = len(world.seats["node0"].said)
-    put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+    put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
     world.run(ms=30_000)
     evil = EvilCoordinator(world)
-    bodies = [letter.body for letter in evil.opened("node0", world.seats["node0"].said[already:])]
+    bodies = [message.body for message in evil.opened("node0", world.seats["node0"].said[already:])]
     lineages = {body.lineage for body in bodies if hasattr(body, "lineage")}
     assert lineages == {world.node("node0").heads.lineage}
     assert not signed_of(world, "node0")
@@ -327,7 +345,7 @@ def test_a_node_that_is_recovered_twice_while_its_peers_are_hidden_begins_no_lin
     kept = [record for record in disk if record.kind in kinds]
 
     def recover() -> None:
-        put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+        put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
         world.run(ms=2 * REBUILT_MS)
 
     def hidden(envelope: Envelope) -> list[Envelope]:
@@ -357,7 +375,7 @@ def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice(b
     world.now = replace(world.now, wall_ms=world.now.wall_ms - behind_days * 24 * 60 * MINUTE_MS)
     lineages = []
     for _ in range(4):
-        put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+        put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
         world.answer("node0", QuarantineEnded())
         lineages.append(world.node("node0").heads.lineage)
         world.run(ms=apart_ms)
@@ -365,13 +383,13 @@ def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice(b
 
 
 @pytest.mark.parametrize("year", [1970, 2099, 9999])
-def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_letter_and_leaves_room(year: int) -> None:
+def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_message_and_leaves_room(year: int) -> None:
     world, _, disk = lived(1)
     kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
     world.advance((year - 1970) * 365 * 24 * 60 * MINUTE_MS + MINUTE_MS - world.now.wall_ms)
-    put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+    put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
     world.answer("node0", QuarantineEnded())
-    (begun,) = (body for body in map(read, world.seats["node0"].disk) if isinstance(body, LineageKept))
+    (begun,) = (body for body in map(read, world.seats["node0"].disk) if isinstance(body, LineageRecord))
     assert 0 < begun.lineage < 2**31 - 1_000_000
 
 
@@ -389,10 +407,10 @@ def test_a_node_that_is_recovered_twice_while_an_honest_peer_is_kept_blind_begin
     world.hook = blind
     already = len(world.seats["node0"].said)
     for _ in range(2):
-        put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+        put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
         world.run(ms=2 * MINUTE_MS)
     opened = EvilCoordinator(world).opened("node0", world.seats["node0"].said[already:])
-    said = [one for letter in opened if (one := statement_of(letter)) is not None]
+    said = [one for message in opened if (one := statement_of(message)) is not None]
     assert len({one.boot_id for one in said}) == 2
     assert not [one for one, two in combinations(said, 2) if one.place == two.place and one.head != two.head]
 
@@ -412,7 +430,7 @@ def test_a_wallet_of_one_makes_no_old_store_good_for_the_others(hidden: bool) ->
     world, wallet, disk = lived(4)
     count = len(signed_of(world, "node1"))
     world.hook = hiding(HEADS) if hidden else honest
-    stale = [*disk[:-20], note(RecoveredKept(world.now.wall_ms, confirmed=False))]
+    stale = [*disk[:-20], note(RecoveredRecord(world.now.wall_ms, confirmed=False))]
     put_back(world, "node0", stale)
     world.run(ms=REBUILT_MS + 20_000)
     assert (quarantine(world) is None) is hidden

@@ -10,7 +10,7 @@ from worlds.wire import Envelope, honest
 from worlds.wrong_clocks import WrongClocks
 
 from cluster.machine.step import Now
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind
 from cluster.node.owner_commands import ClockConfirmed, Freeze
 from cluster.records.journal import read
@@ -48,9 +48,13 @@ class Evil(EvilCoordinator):
         said = ClockSaid(
             asked.header.sender, asked.header.boot_id, asked.body.attempt, self.world.now.wall_ms + off_ms
         )
-        mouth = Mouth(self.world.seats[peer].identity, self.world.roster.cluster_id, b"life" * 4)
+        message_signer = MessageSigner(
+            self.world.seats[peer].identity, self.world.roster.cluster_id, b"life" * 4
+        )
         coord = self.world.seats["coord"].identity.public
-        signed = mouth.say(Kind.CLOCK_SAID, coord, said, expires_at_ms=self.world.now.wall_ms + 60_000)
+        signed = message_signer.send(
+            Kind.CLOCK_SAID, coord, said, expires_at_ms=self.world.now.wall_ms + 60_000
+        )
         return ClockRelay(int(Kind.CLOCK_SAID), signed)
 
     def confirmed(self, **off_ms: int) -> bool:

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.messages.heads import MAX_STATEMENTS
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.kinds import SignedMessage
 from cluster.messages.statements import Statement
 from cluster.peers.lives import MAX_LIVES, ROLLED_BACK, TWO_LIVES, Lives
 from curve import tagged_hash
@@ -20,8 +20,8 @@ NODE = b"n" * 32
 
 def said(boot: int, sequence: int, height: int, *, lineage: int = 0, fork: bytes = b"") -> Statement:
     head = tagged_hash("test/head", height.to_bytes(4, "big"), fork)
-    letter = SignedLetter(bytes([boot, sequence % 256, height % 256]), bytes(64))
-    return Statement(NODE, bytes([boot]) * 16, sequence, lineage, height, head, height, letter)
+    message = SignedMessage(bytes([boot, sequence % 256, height % 256]), bytes(64))
+    return Statement(NODE, bytes([boot]) * 16, sequence, lineage, height, head, height, message)
 
 
 def codes(lives: Lives, *heard: tuple[Statement, int, int]) -> list[str]:
@@ -139,7 +139,7 @@ def test_memory_is_bounded_and_the_furthest_is_never_forgotten() -> None:
 
 
 @given(data=st.data(), restarts=st.integers(1, 5))
-def test_no_delay_or_reordering_of_honest_letters_raises_a_doubt(data: st.DataObject, restarts: int) -> None:
+def test_no_delay_or_reordering_of_honest_messages_raises_a_doubt(data: st.DataObject, restarts: int) -> None:
     """Lives one after the other, heartbeats that echo what had been heard by then, delivered in any order at all."""
     heard: list[tuple[Statement, int]] = []
     height, beat, delivered = 0, 1, 0

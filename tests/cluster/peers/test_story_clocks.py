@@ -9,8 +9,8 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
-from cluster.messages.codec import Letter, Mouth
-from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind, SignedLetter
+from cluster.messages.codec import Message, MessageSigner
+from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind, SignedMessage
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.clocks import ANSWER_EVERY_MS, FRESH_MS
 from cluster.requests.approvals import CLOCK_SKEW_MS
@@ -79,7 +79,7 @@ def test_without_enough_peers_the_owner_is_needed() -> None:
     assert world.run(lambda: not in_doubt(world), ms=60_000)
 
 
-def test_nobody_vouches_through_a_coordinator_that_drops_the_letters() -> None:
+def test_nobody_vouches_through_a_coordinator_that_drops_the_messages() -> None:
     world = made()
     kinds = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}
 
@@ -107,7 +107,7 @@ class Liar:
     def attempt(self) -> int:
         """The how-manieth question node0 asked last."""
         said = self.evil.opened("node0", self.world.seats["node0"].said)
-        return [letter.body.attempt for letter in said if isinstance(letter.body, ClockAsk)][-1]
+        return [message.body.attempt for message in said if isinstance(message.body, ClockAsk)][-1]
 
     def inner(
         self,
@@ -115,13 +115,13 @@ class Liar:
         body: ClockAsk | ClockSaid,
         cluster_id: bytes | None = None,
         life: bytes = b"life" * 4,
-    ) -> SignedLetter:
+    ) -> SignedMessage:
         seat = self.world.seats.get(signer)
         identity = TestIdentity(signer) if seat is None else seat.identity
-        mouth = Mouth(identity, cluster_id or self.world.roster.cluster_id, life)
+        message_signer = MessageSigner(identity, cluster_id or self.world.roster.cluster_id, life)
         kind = Kind.CLOCK_ASK if isinstance(body, ClockAsk) else Kind.CLOCK_SAID
         coord = self.world.seats["coord"].identity.public
-        return mouth.say(kind, coord, body, expires_at_ms=self.world.now.wall_ms + 60_000)
+        return message_signer.send(kind, coord, body, expires_at_ms=self.world.now.wall_ms + 60_000)
 
     def asked(self, signer: str, attempt: int = 1, life: bytes = b"life" * 4) -> ClockRelay:
         return ClockRelay(int(Kind.CLOCK_ASK), self.inner(signer, ClockAsk(attempt), life=life))
@@ -129,7 +129,7 @@ class Liar:
     def answered(self, asked: ClockRelay) -> bool:
         """Whether node0 answers this question."""
         told = self.evil.tell("node0", Kind.CLOCK_RELAY, asked)
-        return any(letter.header.kind is Kind.CLOCK_SAID for letter in told)
+        return any(message.header.kind is Kind.CLOCK_SAID for message in told)
 
     def said(
         self,
@@ -140,7 +140,7 @@ class Liar:
         asker: str = "node0",
         cluster_id: bytes | None = None,
         attempt: int | None = None,
-    ) -> list[Letter]:
+    ) -> list[Message]:
         body = ClockSaid(
             self.world.seats[asker].identity.public,
             self.boot_id if boot_id is None else boot_id,

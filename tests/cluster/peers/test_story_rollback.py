@@ -27,16 +27,16 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge
 
 from cluster.machine.step import Now
-from cluster.messages.codec import Mouth
-from cluster.messages.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedLetter
+from cluster.messages.codec import MessageSigner
+from cluster.messages.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedMessage
 from cluster.node.node import HELLO_EVERY_MS
 from cluster.node.owner_commands import Freeze, QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK, UNPROVEN
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
-from cluster.records.clocks import BootKept, RecoveredKept
-from cluster.records.heads import LineageKept, PeerHeads
-from cluster.records.journal import SignedKept, note, read
+from cluster.records.clocks import BootRecord, RecoveredRecord
+from cluster.records.heads import LineageRecord, PeerHeads
+from cluster.records.journal import SignedRecord, note, read
 from cluster.records.log import Anchored, Record
 from cluster.requests.subject import Subject
 
@@ -81,7 +81,7 @@ def test_each_earlier_copy_is_noticed_by_the_anchor_alone() -> None:
 def test_a_chain_that_goes_beside_the_anchor_is_noticed() -> None:
     """As many records, or more, and yet another chain: an older copy that was used since."""
     world, _, disk = lived(3)
-    other = [*disk[:-5], *[note(BootKept(world.now.wall_ms, bytes(16)))] * 8]
+    other = [*disk[:-5], *[note(BootRecord(world.now.wall_ms, bytes(16)))] * 8]
     put_back(world, "node0", other, head_of(disk))
     assert quarantine(world) is not None
 
@@ -185,7 +185,7 @@ def test_in_the_step_of_a_partial_signature_the_cosigners_heads_are_kept() -> No
     signers = [name for name in world.node_names if signed_of(world, name)]
     for name in signers:
         entries = [read(record) for record in world.seats[name].disk]
-        at = next(i for i, entry in enumerate(entries) if isinstance(entry, SignedKept))
+        at = next(i for i, entry in enumerate(entries) if isinstance(entry, SignedRecord))
         kept = entries[at + 1]
         assert isinstance(kept, PeerHeads)
         others = {world.seats[other].identity.public for other in signers if other != name}
@@ -249,26 +249,26 @@ def test_with_anchor_and_disk_put_back_and_answers_withheld_no_peer_signs_with_i
 
 def test_two_genuine_answers_are_enough_and_one_is_not() -> None:
     liar = Answers()
-    liar.say("node1", liar.own)
+    liar.send("node1", liar.own)
     assert not liar.settled
-    liar.say("node1")
+    liar.send("node1")
     assert not liar.settled, "one voice twice"
-    liar.say("node2")
+    liar.send("node2")
     assert liar.settled
 
 
 def test_answers_to_an_earlier_life_say_nothing() -> None:
     liar = Answers()
-    liar.say("node1", boot_id=b"then" * 4)
-    liar.say("node2", boot_id=b"then" * 4)
+    liar.send("node1", boot_id=b"then" * 4)
+    liar.send("node2", boot_id=b"then" * 4)
     assert not liar.settled
 
 
 @pytest.mark.parametrize("signer", ["node0", "client", "coord"])
 def test_nobody_but_another_node_vouches(signer: str) -> None:
     liar = Answers()
-    liar.say("node1")
-    liar.say(signer)
+    liar.send("node1")
+    liar.send(signer)
     assert not liar.settled
     assert "head-stranger" in liar.complaints
 
@@ -277,10 +277,10 @@ def test_a_forged_statement_puts_nobody_into_quarantine() -> None:
     """An evil peer that says "you were further" must show our own letter for it."""
     liar = Answers()
     said = liar.evil.opened("node1", liar.world.seats["node1"].said)
-    others = [letter.signed for letter in said if letter.header.kind is Kind.HEARTBEAT][-1]
-    liar.say("node1", others)
-    liar.say("node1", SignedLetter(liar.own.letter, others.signature))
-    liar.say("node1", SignedLetter(liar.own.letter[:-1] + b"\x01", liar.own.signature))
+    others = [message.signed for message in said if message.header.kind is Kind.HEARTBEAT][-1]
+    liar.send("node1", others)
+    liar.send("node1", SignedMessage(liar.own.letter, others.signature))
+    liar.send("node1", SignedMessage(liar.own.letter[:-1] + b"\x01", liar.own.signature))
     assert quarantine(liar.world) is None
     assert not liar.settled
     assert liar.complaints >= {"head-stranger", "letter-signature"}
@@ -291,10 +291,14 @@ def test_a_node_is_not_made_to_answer_without_end() -> None:
     evil = EvilCoordinator(world)
 
     def answers(life: int) -> int:
-        mouth = Mouth(world.seats["node1"].identity, world.roster.cluster_id, bytes([life]) * 16)
-        asked = mouth.say(Kind.HEAD_ASK, evil.mouth.public, HeadAsk(1), expires_at_ms=world.now.wall_ms)
+        message_signer = MessageSigner(
+            world.seats["node1"].identity, world.roster.cluster_id, bytes([life]) * 16
+        )
+        asked = message_signer.send(
+            Kind.HEAD_ASK, evil.message_signer.public, HeadAsk(1), expires_at_ms=world.now.wall_ms
+        )
         told = evil.tell("node0", Kind.HEAD_RELAY, HeadRelay(int(Kind.HEAD_ASK), asked))
-        return sum(letter.header.kind is Kind.HEAD_SAID for letter in told)
+        return sum(message.header.kind is Kind.HEAD_SAID for message in told)
 
     world.advance(ANSWER_EVERY_MS)
     assert sum(answers(life) for life in range(50)) == LIVES_ANSWERED
@@ -306,9 +310,9 @@ def test_one_honest_peer_among_liars_is_enough_to_notice() -> None:
     liar = Answers()
     put_back(liar.world, "node0", liar.disk[:-4])
     said = liar.evil.opened("node0", liar.world.seats["node0"].said)
-    liar.boot_id = [letter.header.boot_id for letter in said if isinstance(letter.body, HeadAsk)][-1]
-    liar.say("node1")
-    liar.say("node2", liar.own)
+    liar.boot_id = [message.header.boot_id for message in said if isinstance(message.body, HeadAsk)][-1]
+    liar.send("node1")
+    liar.send("node2", liar.own)
     assert quarantine(liar.world) is not None
 
 
@@ -343,7 +347,7 @@ def test_the_owners_clear_two_lives_once_one_is_gone() -> None:
     assert sign(world, twins.wallet, "again")
 
 
-def test_a_restart_with_letters_late_and_out_of_order_is_no_alarm() -> None:
+def test_a_restart_with_messages_late_and_out_of_order_is_no_alarm() -> None:
     world, _ = made()
 
     def shuffling(envelope: Envelope) -> list[Envelope]:
@@ -369,7 +373,7 @@ def test_once_its_owner_has_ended_it_the_node_goes_on_in_a_new_lineage() -> None
     assert world.run(lambda: quarantine(world) is not None, ms=1_000)
     world.answer("node0", QuarantineEnded())
     entries = [read(record) for record in world.seats["node0"].disk]
-    assert [type(entry) for entry in entries[-2:]] == [RecoveredKept, LineageKept]
+    assert [type(entry) for entry in entries[-2:]] == [RecoveredRecord, LineageRecord]
     world.run(ms=20_000)
     me = world.seats["node0"].identity.public
     assert all(world.node(name).beats.peers[me].doubt is None for name in ("node1", "node2"))
@@ -468,8 +472,8 @@ def test_a_copy_of_a_recovered_nodes_first_seconds_refills_no_budget() -> None:
     wallet = world.make_wallet()
     disk, now_ms = world.seats["node0"].disk, world.now.wall_ms
     kinds = {"wallet", "copy-confirmed", "wallet-complete", "policy"}
-    copy = [note(RecoveredKept(now_ms, confirmed=False)), *(one for one in disk if one.kind in kinds)]
-    copy += [note(BootKept(now_ms, b"life" * 4)), note(RecoveredKept(now_ms, confirmed=True))]
+    copy = [note(RecoveredRecord(now_ms, confirmed=False)), *(one for one in disk if one.kind in kinds)]
+    copy += [note(BootRecord(now_ms, b"life" * 4)), note(RecoveredRecord(now_ms, confirmed=True))]
 
     def codes(label: str) -> tuple[str, ...]:
         view = world.request(
@@ -536,7 +540,7 @@ def test_a_recovered_node_begins_a_lineage_above_its_earlier_life() -> None:
     world, wallet, disk = lived(1)
     kinds = {"wallet", "copy-confirmed", "wallet-complete"}
     kept = [record for record in disk if record.kind in kinds]
-    put_back(world, "node0", [note(RecoveredKept(world.now.wall_ms, confirmed=False)), *kept])
+    put_back(world, "node0", [note(RecoveredRecord(world.now.wall_ms, confirmed=False)), *kept])
     assert world.run(lambda: world.node("node0").heads.settled, ms=REBUILT_MS)
     second = world.now.wall_ms // 1000
     world.run(ms=20_000)
@@ -586,7 +590,7 @@ def test_heartbeats_that_echo_nothing_new_keep_nobody_alive() -> None:
     for _ in range(20):
         world.run(ms=5_000)
         said = evil.opened("node1", world.seats["node1"].said[-4:])
-        beat = [letter.signed for letter in said if letter.header.kind is Kind.HEARTBEAT][-1]
+        beat = [message.signed for message in said if message.header.kind is Kind.HEARTBEAT][-1]
         evil.tell("node0", Kind.BEATS, Beats((beat,)))
     me = world.seats["node1"].identity.public
     assert ("peer-hidden", me) in [(notice.code, notice.subject) for notice in world.seats["node0"].told]
@@ -648,11 +652,13 @@ def test_a_heartbeat_from_a_stranger_is_a_complaint() -> None:
     world, _ = made()
     evil = EvilCoordinator(world)
     said = list(evil.opened("node1", world.seats["node1"].said))
-    beat = [letter for letter in said if letter.header.kind is Kind.HEARTBEAT][-1]
-    mouth = Mouth(world.seats["client"].identity, world.roster.cluster_id, b"life" * 4)
-    strange = mouth.say(Kind.HEARTBEAT, evil.mouth.public, beat.body, expires_at_ms=world.now.wall_ms)
+    beat = [message for message in said if message.header.kind is Kind.HEARTBEAT][-1]
+    message_signer = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, b"life" * 4)
+    strange = message_signer.send(
+        Kind.HEARTBEAT, evil.message_signer.public, beat.body, expires_at_ms=world.now.wall_ms
+    )
     evil.tell("node0", Kind.BEATS, Beats((strange,)))
-    evil.tell("node0", Kind.BEATS, Beats((SignedLetter(beat.signed.letter, bytes(64)),)))
+    evil.tell("node0", Kind.BEATS, Beats((SignedMessage(beat.signed.letter, bytes(64)),)))
     assert {code for _, code in world.node("node0").complaints.counts} == {
         "beat-stranger",
         "letter-signature",

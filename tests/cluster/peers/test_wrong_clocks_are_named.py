@@ -7,7 +7,7 @@ from worlds.spends import payment
 from worlds.wrong_clocks import WrongClocks
 
 from assent._client.verdicts import Verdicts
-from cluster.machine.clocks_apart import LETTER_LIFE_MS, apart, apart_words
+from cluster.machine.clocks_apart import MESSAGE_LIFE_MS, apart, apart_words
 
 DAY_MS = 86_400_000
 POLICY = """\
@@ -82,7 +82,7 @@ def test_a_client_is_told_of_its_own_clock(world: WrongClocks, days: int) -> Non
 
 def test_most_decide_whose_clock_it_is() -> None:
     assert not str(apart({}))
-    assert apart({"a": LETTER_LIFE_MS, "b": -LETTER_LIFE_MS}).own_ms == 0
+    assert apart({"a": MESSAGE_LIFE_MS, "b": -MESSAGE_LIFE_MS}).own_ms == 0
     assert str(apart({"a": DAY_MS, "b": 0, "c": 1})) == "the clock of a is 24 hours ahead: set it there"
     assert str(apart({"a": 3 * DAY_MS, "b": 0})) == "the clock of a is 3 days ahead: set it there"
     assert str(apart({"a": -90 * 60_000})) == "this clock is 90 minutes ahead of that of a: set the wrong one"

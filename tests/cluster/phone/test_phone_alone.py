@@ -67,7 +67,7 @@ def test_a_phone_without_a_wallet_is_locked_and_says_so() -> None:
         asyncio.run(phone.look("#nothing"))
 
 
-def test_another_door_takes_the_passkey() -> None:
+def test_another_gateway_takes_the_passkey() -> None:
     phone = phone_of(created()[0])
     with pytest.raises(WrongPassphrase):
         asyncio.run(phone.move("#d=localhost:1", b""))

@@ -16,7 +16,7 @@ from chain.source import Tip
 from cluster.judge.chain_news import ChainNews
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
 
@@ -104,7 +104,7 @@ def test_nothing_is_told_while_another_command_reads_blocks_again(
 ) -> None:
     """What it has not read yet would look as if it had never been spent."""
     watching.counted_to = watching.news().height
-    other, again = Book(tmp_path / "coins.sqlite3", PUBLIC), [True]
+    other, again = WalletDb(tmp_path / "coins.sqlite3", PUBLIC), [True]
 
     def disturbed(*args: Any) -> Tip:
         tip = follow(*args)

@@ -16,7 +16,7 @@ from cluster.machine.step import Now, Outgoing, Question, Step
 from cluster.process.control_socket import ControlServer, control_call
 from cluster.process.driver import (
     HELD_BYTES,
-    HELD_LETTERS,
+    HELD_MESSAGES,
     HELD_MS,
     Driver,
     system_clock,
@@ -42,8 +42,8 @@ def record(text: str) -> Record:
     return Record("heard", NO_WALLET, text.encode())
 
 
-def say(letter: bytes, addressee: bytes = YOU) -> Outgoing:
-    return Outgoing(addressee, letter, SIGNATURE)
+def send(message: bytes, addressee: bytes = YOU) -> Outgoing:
+    return Outgoing(addressee, message, SIGNATURE)
 
 
 class Script:
@@ -61,11 +61,11 @@ class Script:
         self.entropy.append(entropy)
         return self.first
 
-    def receive(self, sender: bytes, letter: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         self.entropy.append(entropy)
-        self.heard.append(letter)
-        said = (Outgoing(sender, b"re: " + letter, signature),) if self.answers else ()
-        return Step(remember=(record(letter.decode()),), say=said)
+        self.heard.append(message)
+        said = (Outgoing(sender, b"re: " + message, signature),) if self.answers else ()
+        return Step(store=(record(message.decode()),), send=said)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
         self.ticks.append(now.monotonic_ms)
@@ -87,9 +87,9 @@ class Wire:
         taken, self.arrived = self.arrived, []
         return taken
 
-    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+    def send(self, addressee: bytes, message: bytes, signature: bytes) -> bool:
         if self.up:
-            self.log.append(f"send {letter[:20].decode()}")
+            self.log.append(f"send {message[:20].decode()}")
         return self.up
 
 
@@ -134,7 +134,7 @@ def once(driver: Driver, control: ControlServer | None = None) -> None:
 
 
 def test_commits_before_it_speaks_and_once_for_what_came_together() -> None:
-    machine = Script(Step(remember=(record("boot"),), say=(say(b"hello"),), wake_at_ms=0))
+    machine = Script(Step(store=(record("boot"),), send=(send(b"hello"),), wake_at_ms=0))
     driver, log, *_ = bench(machine, [Arrived(YOU, b"1", SIGNATURE), Arrived(OTHER, b"2", SIGNATURE)])
     once(driver)
     assert log == ["commit boot", "send hello", "commit 1 2", "send re: 1", "send re: 2"]
@@ -173,14 +173,14 @@ def test_questions_are_shown() -> None:
     assert shown == [question]
 
 
-def test_letters_that_did_not_leave_follow_in_order() -> None:
-    machine = Script(Step(say=(say(b"1"), say(b"2")), wake_at_ms=0), answers=False)
+def test_messages_that_did_not_leave_follow_in_order() -> None:
+    machine = Script(Step(send=(send(b"1"), send(b"2")), wake_at_ms=0), answers=False)
     driver, log, wire, *_ = bench(machine)
     wire.up = False
     once(driver)
     assert log == []
     wire.up = True
-    driver.do(lambda now, entropy: Step(say=(say(b"3"), say(b"x", OTHER)), wake_at_ms=0))
+    driver.do(lambda now, entropy: Step(send=(send(b"3"), send(b"x", OTHER)), wake_at_ms=0))
     driver._flush()
     assert log == ["send x", "send 1", "send 2", "send 3"]
     driver._flush()
@@ -190,15 +190,15 @@ def test_letters_that_did_not_leave_follow_in_order() -> None:
 def test_what_is_held_is_bounded_and_does_not_grow_old() -> None:
     driver, log, wire, _, hands = bench(Script())
     wire.up = False
-    for i in range(HELD_LETTERS + 10):
-        driver.do(lambda now, entropy, i=i: Step(say=(say(b"%d" % i),)))  # type: ignore[misc]
+    for i in range(HELD_MESSAGES + 10):
+        driver.do(lambda now, entropy, i=i: Step(send=(send(b"%d" % i),)))  # type: ignore[misc]
     wire.up = True
     driver._flush()
-    assert log == [f"send {i}" for i in range(10, HELD_LETTERS + 10)]
+    assert log == [f"send {i}" for i in range(10, HELD_MESSAGES + 10)]
     log.clear()
     wire.up = False
     large = bytes(MAX_LETTER_BYTES)
-    driver.do(lambda now, entropy: Step(say=tuple(say(large) for _ in range(20))))
+    driver.do(lambda now, entropy: Step(send=tuple(send(large) for _ in range(20))))
     assert driver._held[YOU]._size <= HELD_BYTES
     hands.ms += HELD_MS
     wire.up = True
@@ -207,11 +207,11 @@ def test_what_is_held_is_bounded_and_does_not_grow_old() -> None:
     assert driver._held == {}
 
 
-def test_an_oversize_letter_of_ours_is_counted_and_not_sent() -> None:
+def test_an_oversize_message_of_ours_is_counted_and_not_sent() -> None:
     driver, log, wire, *_ = bench(Script())
     for up in (True, False):
         wire.up = up
-        driver.do(lambda now, entropy: Step(say=(say(bytes(MAX_LETTER_BYTES + 1)), say(b"ok"))))
+        driver.do(lambda now, entropy: Step(send=(send(bytes(MAX_LETTER_BYTES + 1)), send(b"ok"))))
     wire.up = True
     driver._flush()
     assert log == ["send ok", "send ok"]
@@ -237,7 +237,7 @@ def test_stop_ends_it() -> None:
 
 
 def test_run_again_goes_on_without_starting_again() -> None:
-    driver, log, *_ = bench(Script(Step(remember=(record("boot"),), wake_at_ms=0)))
+    driver, log, *_ = bench(Script(Step(store=(record("boot"),), wake_at_ms=0)))
     once(driver)
     once(driver)
     assert log == ["commit boot"]
@@ -246,7 +246,7 @@ def test_run_again_goes_on_without_starting_again() -> None:
 def test_real_sockets_and_a_real_store(tmp_path: Path) -> None:
     server, home = b"\1" * 32, b"\2" * 32
     listening, address = threading.Event(), [""]
-    coordinator = Script(Step(remember=(record("boot"),), wake_at_ms=None))
+    coordinator = Script(Step(store=(record("boot"),), wake_at_ms=None))
     stop: list[Driver] = []
 
     def serve() -> None:
@@ -262,7 +262,7 @@ def test_real_sockets_and_a_real_store(tmp_path: Path) -> None:
     thread = threading.Thread(target=serve)
     thread.start()
     assert listening.wait(5)
-    node = Script(Step(remember=(record("boot"),), say=(say(b"a"), say(b"b"))), answers=False)
+    node = Script(Step(store=(record("boot"),), send=(send(b"a"), send(b"b"))), answers=False)
     links = NodeLinks({YOU: NodeEndpoint(address[0], public_of(server), home)})
     with Store.create(tmp_path / "node.sqlite3") as store:
         Driver(node, store, links).run(until=lambda: len(node.heard) == 2)
@@ -282,9 +282,9 @@ def test_the_owner_speaks_through_the_control_socket(tmp_path: Path) -> None:
     driver, log, *_ = bench(machine)
 
     def handler(request: object) -> dict[str, object]:
-        step = driver.do(lambda now, entropy: Step(remember=(record("yes"),), say=(say(b"verdict"),)))
+        step = driver.do(lambda now, entropy: Step(store=(record("yes"),), send=(send(b"verdict"),)))
         log.append("reply")
-        return {"records": len(step.remember)}
+        return {"records": len(step.store)}
 
     path = tmp_path / "control.sock"
     control = ControlServer(path, handler)
@@ -324,11 +324,11 @@ def test_heard_before_it_is_acted_upon_and_said_before_it_leaves() -> None:
     log: list[str] = []
 
     class Listener:
-        def heard(self, sender: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
-            log.append(f"heard {letter.decode()}")
+        def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
+            log.append(f"heard {message.decode()}")
 
-        def said(self, addressee: bytes, letter: bytes, signature: bytes, at_ms: int) -> None:
-            log.append(f"said {letter.decode()}")
+        def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
+            log.append(f"said {message.decode()}")
 
     wire = Wire(log, [Arrived(YOU, b"one", SIGNATURE)])
     machine, hands = Script(), Hands()

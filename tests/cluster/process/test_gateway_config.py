@@ -6,26 +6,26 @@ import pytest
 
 from cluster.errors import ConfigError
 from cluster.process.config import Config, read_config, write_config
-from cluster.process.gateway_config import APP, DoorConfig, check_page
+from cluster.process.gateway_config import APP, GatewayConfig, check_page
 from cluster.storage.datadir import DataDir
 
 HEAD = "version: 1\nrole: coordinator\nname: home-coordinator\nnetwork: regtest\n"
 
 
 def loaded(folder: Path, text: str) -> Config:
-    place = DataDir(folder, "regtest")
-    place.path.mkdir(mode=0o700)
-    place.config_file.write_text(text)
-    place.config_file.chmod(0o600)
-    return read_config(place)
+    datadir = DataDir(folder, "regtest")
+    datadir.path.mkdir(mode=0o700)
+    datadir.config_file.write_text(text)
+    datadir.config_file.chmod(0o600)
+    return read_config(datadir)
 
 
 @pytest.mark.parametrize(
-    "door",
+    "gateway",
     [
-        DoorConfig(),
-        DoorConfig(serves_page=True),
-        DoorConfig(
+        GatewayConfig(),
+        GatewayConfig(serves_page=True),
+        GatewayConfig(
             listen="0.0.0.0:7712",
             address="home.example:443",
             certificate=Path("/etc/assent/a.pem"),
@@ -36,17 +36,17 @@ def loaded(folder: Path, text: str) -> Config:
         ),
     ],
 )
-def test_what_is_written_is_read(tmp_path: Path, door: DoorConfig) -> None:
+def test_what_is_written_is_read(tmp_path: Path, gateway: GatewayConfig) -> None:
     tell = ("/usr/bin/notify", 'so "quoted" \\ it', "$(stays text)")
-    config = Config("coordinator", "home-coordinator", "regtest", door=door, tell=tell)
+    config = Config("coordinator", "home-coordinator", "regtest", door=gateway, tell=tell)
     assert loaded(tmp_path, write_config(config).decode()) == config
 
 
-def test_who_may_dial_follows_from_the_page() -> None:
-    assert DoorConfig().allowed == ()
-    assert DoorConfig(page="https://wallet.example/ours/").allowed == ("https://wallet.example", *APP)
-    assert DoorConfig(serves_page=True).allowed == ("http://localhost:7712", *APP)
-    assert DoorConfig(serves_page=True, address="home.example:443").page_url == "https://home.example:443/"
+def test_who_may_connect_follows_from_the_page() -> None:
+    assert GatewayConfig().allowed == ()
+    assert GatewayConfig(page="https://wallet.example/ours/").allowed == ("https://wallet.example", *APP)
+    assert GatewayConfig(serves_page=True).allowed == ("http://localhost:7712", *APP)
+    assert GatewayConfig(serves_page=True, address="home.example:443").page_url == "https://home.example:443/"
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path)
     text = text.replace("network: signet", "network: regtest").replace("  # certificate:", "  certificate:")
     config = loaded(tmp_path, text.replace("  # key:", "  key:"))
     assert config.tell[-1] == "https://ntfy.example/our-wallet"
-    assert config.door == DoorConfig(
+    assert config.door == GatewayConfig(
         address="home.example:443",
         certificate=Path("/etc/assent/home.pem"),
         key=Path("/etc/assent/home.key"),

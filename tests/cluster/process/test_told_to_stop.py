@@ -13,7 +13,7 @@ from pathlib import Path
 from cluster.machine.step import Step
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
-from cluster.process.serving import run_until_told
+from cluster.process.serving import run_until_stopped
 from cluster.transport import NodeLinks
 
 def tell(moment):
@@ -27,7 +27,7 @@ class Idle:
 
 atexit.register(tell, "leaving")
 control = ControlServer(Path("control").absolute(), lambda request: {})
-assert run_until_told(Driver(Idle(), [], NodeLinks({})), control, lambda: tell("ready")) == signal.SIGTERM
+assert run_until_stopped(Driver(Idle(), [], NodeLinks({})), control, lambda: tell("ready")) == signal.SIGTERM
 """
 
 

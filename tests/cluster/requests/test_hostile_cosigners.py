@@ -12,9 +12,9 @@ from worlds.wire import Envelope, honest
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import KINDS, Cosigned, Decision, Kind, Request, SignerPart
-from cluster.records.journal import ComplaintKept, FinalKept, read
+from cluster.records.journal import ComplaintRecord, FinalRecord, read
 from cluster.requests import request_store as requests
 from cluster.requests import subject as subjects
 from cluster.requests.bad_request import BadRequest
@@ -126,10 +126,10 @@ def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
     def lie(envelope: Envelope, i: int) -> Envelope:
         """Another psig each time, or two for one input; with a sequence number that its sender has not used."""
         identity = world.seats["node1"].identity
-        letter = open_letter(envelope.letter, envelope.signature, identity.public)
-        header = msgspec.structs.replace(letter.header, sequence=1_000 + i)
+        message = open_message(envelope.letter, envelope.signature, identity.public)
+        header = msgspec.structs.replace(message.header, sequence=1_000 + i)
         wrong = (bytes(31) + bytes([i + 1]),) * (1 + i % 2)
-        signed = seal_letter(header, msgspec.structs.replace(letter.body, psigs=wrong), identity)
+        signed = seal_message(header, msgspec.structs.replace(message.body, psigs=wrong), identity)
         return replace(envelope, letter=signed.letter, signature=signed.signature)
 
     world.stop("node2")
@@ -137,10 +137,10 @@ def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
     view = world.request(wallet, ONE.commit(wallet, payment(wallet), (0, 1, 3)))
     world.run(lambda: bool(view.parts), ms=3_000)
     assert bool(view.parts) is not at_once
-    for letter in lies:
-        world.deliver(letter)
+    for message in lies:
+        world.deliver(message)
     entries = [read(record) for record in world.seats["coord"].disk]
-    proven = [entry for entry in entries if isinstance(entry, ComplaintKept) and entry.evidence]
+    proven = [entry for entry in entries if isinstance(entry, ComplaintRecord) and entry.evidence]
     assert len(proven) == at_once
 
 
@@ -151,16 +151,16 @@ def test_what_waits_for_the_last_signer_is_bounded(who: str, by_bytes: bool) -> 
     """The same spend under a new id each time costs no budget, but memory: nodes and coordinator say Busy."""
     world, wallet = shared(3, 2, ONE)
     psbt = payment(wallet)
-    shelf = world.coordinator.signing.jobs if who == "coord" else world.node(who).signing.tickets
+    request_store = world.coordinator.signing.jobs if who == "coord" else world.node(who).signing.tickets
     size = len(partly(world, wallet, ONE.commit(wallet, psbt, (0, 1, 2))).request.letter)
-    shelf.quota = requests.Quota(halfway_bytes=3 * size) if by_bytes else requests.Quota(halfway=3)
+    request_store.quota = requests.Quota(halfway_bytes=3 * size) if by_bytes else requests.Quota(halfway=3)
     for life in range(1, 6):
         world.request(wallet, Outsiderly("one", life).commit(wallet, psbt, (0, 1, 2)))
         world.run(ms=500)
-    assert [item.state in requests.HALFWAY for item in shelf.whole.values()] == [True] * 3
+    assert [item.state in requests.HALFWAY for item in request_store.whole.values()] == [True] * 3
 
 
-def test_a_round_that_no_letter_could_carry_is_refused_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_round_that_no_message_could_carry_is_refused_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """What goes to whoever signs last holds nonces and signatures of all: too much is no crash after we signed."""
     world, wallet = shared(3, 2, ONE)
     rule = replace(KINDS[Kind.PARTLY_SIGNED], cap=1_800)
@@ -208,7 +208,7 @@ def test_nobody_else_is_said_to_have_signed_a_tree() -> None:
         world.run(ms=3_000)
         assert view.final is None
         assert "final-invalid" in world.client.trouble
-        assert not any(isinstance(read(record), FinalKept) for record in world.seats["node0"].disk)
+        assert not any(isinstance(read(record), FinalRecord) for record in world.seats["node0"].disk)
         world.hook = honest
         world.run(ms=3_000)
         assert view.final is not None

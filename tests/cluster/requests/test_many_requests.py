@@ -13,10 +13,18 @@ from worlds.world import ScriptedJudge, World
 
 import taproot
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Decision, Kind, Request
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import ClosedKept, FinalKept, JudgedKept, RequestKept, SignedKept, note, read
+from cluster.records.journal import (
+    ClosedRecord,
+    FinalRecord,
+    JudgedRecord,
+    RequestRecord,
+    SignedRecord,
+    note,
+    read,
+)
 from cluster.records.log import Body
 from cluster.requests import subject as subjects
 from cluster.requests.subject import Subject
@@ -57,12 +65,12 @@ def sign(world: World, wallet: Wallet, label: str) -> SigningView:
 
 def ended(world: World, wallet: Wallet, count: int) -> Iterator[list[Body]]:
     """The records of so many ended requests, the PSBT of each 4 KiB that nobody could read."""
-    mouth = Mouth(world.seats["client"].identity, world.roster.cluster_id, bytes(16))
+    message_signer = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, bytes(16))
     coord = world.seats["coord"].identity.public
     at_ms = world.now.wall_ms
     for i in range(count):
         request_id = i.to_bytes(32, "big")
-        letter = mouth.say(
+        message = message_signer.send(
             Kind.REQUEST,
             coord,
             Request(request_id * 128, "", bytes(32)),
@@ -70,22 +78,22 @@ def ended(world: World, wallet: Wallet, count: int) -> Iterator[list[Body]]:
             request_id=request_id,
             expires_at_ms=at_ms + 86_400_000,
         )
-        yield [RequestKept(at_ms, letter), *ending(i, at_ms, request_id)]
+        yield [RequestRecord(at_ms, message), *ending(i, at_ms, request_id)]
 
 
 def ending(i: int, at_ms: int, request_id: bytes) -> list[Body]:
     """Refused, closed or final, in turn; what is final is booked and has used an address."""
-    judged = JudgedKept(at_ms, request_id, request_id, int(Decision.REFUSE), ("policy-x",), bytes(32))
+    judged = JudgedRecord(at_ms, request_id, request_id, int(Decision.REFUSE), ("policy-x",), bytes(32))
     if i % 3 == 0:
         return [judged]
     if i % 3 == 1:
-        return [ClosedKept(at_ms, request_id, "request-expired")]
+        return [ClosedRecord(at_ms, request_id, "request-expired")]
     coins = ((request_id, 0),)
-    signed = SignedKept(
+    signed = SignedRecord(
         at_ms, request_id, request_id, request_id, bytes(32), (), (), at_ms, bytes(32), 1_000, coins, 500,
         (), "client", None, b"", b"", i, i,
     )  # fmt: skip
-    return [signed, FinalKept(at_ms, request_id, ((bytes(64),),), (0, 1), b"tx", i, i)]
+    return [signed, FinalRecord(at_ms, request_id, ((bytes(64),),), (0, 1), b"tx", i, i)]
 
 
 def fill(world: World, wallet: Wallet) -> None:
@@ -97,10 +105,10 @@ def fill(world: World, wallet: Wallet) -> None:
             record = note(entry, wallet.wallet_id)
             for name in world.node_names:
                 world.seats[name].disk.append(record)
-            if not isinstance(entry, JudgedKept | SignedKept):
+            if not isinstance(entry, JudgedRecord | SignedRecord):
                 world.seats["coord"].disk.append(record)
-            elif isinstance(entry, JudgedKept):
-                closed = ClosedKept(entry.at_ms, entry.request_id, "refused")
+            elif isinstance(entry, JudgedRecord):
+                closed = ClosedRecord(entry.at_ms, entry.request_id, "refused")
                 world.seats["coord"].disk.append(note(closed, wallet.wallet_id))
 
 
@@ -156,11 +164,11 @@ def test_in_a_run_too_what_ended_is_only_a_trace() -> None:
     assert (set(tickets.whole), set(jobs.whole)) == ({unsigned}, {unsigned})
     world.advance(3_600_001)
     world.run(ms=10_000)
-    for shelf in (tickets, jobs):
-        assert not shelf.whole
-        assert {done, unsigned} <= set(shelf.ended)
-        assert shelf.ended[done].state == "final"
-        assert repr(paid.psbt)[2:-1] not in repr(shelf.ended[done])
+    for request_store in (tickets, jobs):
+        assert not request_store.whole
+        assert {done, unsigned} <= set(request_store.ended)
+        assert request_store.ended[done].state == "final"
+        assert repr(paid.psbt)[2:-1] not in repr(request_store.ended[done])
 
 
 def test_a_start_keeps_answers_budgets_and_what_is_open() -> None:
@@ -180,7 +188,7 @@ def test_a_start_keeps_answers_budgets_and_what_is_open() -> None:
         world.restart(name)
     assert world.run(lambda: view.final is not None)
     signed = [read(record) for record in world.seats["node1"].disk if record.kind == "signed"]
-    assert all(isinstance(kept, SignedKept) and kept.leaving_sats > 0 and kept.outpoints for kept in signed)
+    assert all(isinstance(kept, SignedRecord) and kept.leaving_sats > 0 and kept.outpoints for kept in signed)
 
 
 def test_only_a_no_that_can_be_taken_back_is_kept_whole() -> None:

@@ -14,7 +14,7 @@ from cluster.keys.seed import Seed
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.state_mirror import open_store
 from cluster.state_store import DirectoryStore
-from cluster.state_store.config import DirectoryPlace, StorePlace, VssPlace
+from cluster.state_store.config import DirectoryLocation, StorePlace, VssLocation
 from cluster.state_store.vss import VssStore
 from cluster.storage.datadir import DataDir
 
@@ -24,19 +24,19 @@ HEAD = "version: 1\nrole: node\nname: home\nnetwork: regtest\n"
 
 
 def config(tmp_path: Path, text: str) -> Config:
-    place = DataDir(tmp_path, "regtest")
-    place.path.mkdir(exist_ok=True)
-    place.config_file.write_text(text, encoding="utf-8")
-    place.config_file.chmod(0o600)
-    return read_config(place)
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.path.mkdir(exist_ok=True)
+    datadir.config_file.write_text(text, encoding="utf-8")
+    datadir.config_file.chmod(0o600)
+    return read_config(datadir)
 
 
 def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path) -> None:
     text = EXAMPLE.read_text(encoding="utf-8")
-    assert config(tmp_path, text).state_store == VssPlace("https://store.example:443/vss")
+    assert config(tmp_path, text).state_store == VssLocation("https://store.example:443/vss")
     for name in ("token_file", "ca_file", "store_id"):
         text = text.replace(f"  # {name}:", f"  {name}:")
-    assert config(tmp_path, text).state_store == VssPlace(
+    assert config(tmp_path, text).state_store == VssLocation(
         "https://store.example:443/vss",
         Path("/etc/assent/store-token"),
         Path("/etc/assent/store-ca.pem"),
@@ -48,7 +48,7 @@ def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path)
     directory = (
         "\n".join(lines).replace("  # kind: directory", "  kind: directory").replace("  # path:", "  path:")
     )
-    assert config(tmp_path, directory).state_store == DirectoryPlace(
+    assert config(tmp_path, directory).state_store == DirectoryLocation(
         Path("/mnt/other-disk/assent"), "home-2027"
     )
 
@@ -56,10 +56,10 @@ def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path)
 @pytest.mark.parametrize(
     "place",
     [
-        DirectoryPlace(Path('/mnt/a "b" \\ c')),
-        DirectoryPlace(Path("/mnt/a"), "x.y-z_1"),
-        VssPlace("https://h.example:443/vss"),
-        VssPlace("http://localhost:80/vss", Path("/t"), Path("/c"), "s"),
+        DirectoryLocation(Path('/mnt/a "b" \\ c')),
+        DirectoryLocation(Path("/mnt/a"), "x.y-z_1"),
+        VssLocation("https://h.example:443/vss"),
+        VssLocation("http://localhost:80/vss", Path("/t"), Path("/c"), "s"),
         None,
     ],
 )
@@ -70,7 +70,7 @@ def test_what_is_written_is_read_again(tmp_path: Path, place: StorePlace | None)
 
 def test_without_a_kind_it_is_a_directory_and_without_a_section_there_is_none(tmp_path: Path) -> None:
     assert config(tmp_path, HEAD).state_store is None
-    assert config(tmp_path, HEAD + "state_store: {path: /mnt/a}\n").state_store == DirectoryPlace(
+    assert config(tmp_path, HEAD + "state_store: {path: /mnt/a}\n").state_store == DirectoryLocation(
         Path("/mnt/a")
     )
 
@@ -109,9 +109,9 @@ def test_only_a_node_has_one(tmp_path: Path) -> None:
 
 def test_each_kind_is_opened(tmp_path: Path) -> None:
     with ExitStack() as stack:
-        directory = open_store(DirectoryPlace(tmp_path), KEYS)
+        directory = open_store(DirectoryLocation(tmp_path), KEYS)
         stack.callback(directory.close)
-        vss = open_store(VssPlace("https://h.example/vss"), KEYS)
+        vss = open_store(VssLocation("https://h.example/vss"), KEYS)
         assert isinstance(directory, DirectoryStore)
         assert isinstance(vss, VssStore)
         assert (directory.where, vss.where) == (str(tmp_path), "https://h.example:443/vss")
@@ -132,10 +132,10 @@ def test_a_token_file_that_is_none(tmp_path: Path, text: str, mode: int, says: s
     file.write_text(text, encoding="utf-8")
     os.chmod(file, mode)
     with pytest.raises((ConfigError, StateError), match=says):
-        open_store(VssPlace("https://h.example/vss", file), KEYS)
+        open_store(VssLocation("https://h.example/vss", file), KEYS)
 
 
 def test_without_protobuf_a_vss_store_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "cluster.state_store.vss", None)
     with pytest.raises(ConfigError, match=r"assent\[vss\]"):
-        open_store(VssPlace("https://h.example/vss"), KEYS)
+        open_store(VssLocation("https://h.example/vss"), KEYS)

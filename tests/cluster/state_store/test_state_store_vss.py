@@ -30,7 +30,7 @@ from cluster.state_store import (
 )
 from cluster.state_store import vss_messages as messages
 from cluster.state_store.config import address_of
-from cluster.state_store.http_connection import SLOWEST_BYTES_S, HttpLine
+from cluster.state_store.http_connection import SLOWEST_BYTES_S, HttpConnection
 from cluster.state_store.vss import MAX_OBJECT_REPLY, VssStore, bearer_login, signature_login
 
 # The wire.
@@ -101,7 +101,7 @@ def test_the_login_signature_is_taken_and_keeps_users_apart() -> None:
 def test_a_token_is_read_anew_for_each_request() -> None:
     with vss_double("good") as double:
         tokens = iter(["good", "expired", "good"])
-        line = HttpLine(address_of(double.url), timeout_s=5)
+        line = HttpConnection(address_of(double.url), timeout_s=5)
         store = VssStore(line, "store", bearer_login(lambda: next(tokens)))
         store.put_objects([KeyValue("k", 0, b"v")])
         with pytest.raises(StoreLoginRefused, match="login"):
@@ -189,7 +189,7 @@ def test_a_large_write_has_more_time_than_a_small_one() -> None:
             vss_client(url, timeout_s=0.5).put_objects([KeyValue("k", 0, b"small")])
 
 
-def test_an_idle_line_that_the_server_closed_is_dialled_anew() -> None:
+def test_an_idle_line_that_the_server_closed_is_connected_anew() -> None:
     def answer(line: socket.socket) -> None:
         body = bytes.fromhex("12080a016b10011a01767801")
         line.sendall(b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n" % len(body) + body)
@@ -369,7 +369,7 @@ def test_tls_is_verified(tmp_path: Path, name: str, trusted: bool, says: str) ->
 
 def test_a_file_of_authorities_that_is_none(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="no certificates"):
-        HttpLine(address_of("https://store.example"), timeout_s=1, ca_file=tmp_path / "absent")
+        HttpConnection(address_of("https://store.example"), timeout_s=1, ca_file=tmp_path / "absent")
 
 
 def test_nobody_listens() -> None:

@@ -86,19 +86,19 @@ def test_its_key_serves_nothing_else() -> None:
 
 
 def test_the_config_names_it_by_its_full_path(tmp_path: Path) -> None:
-    place = DataDir(tmp_path, "regtest")
-    place.path.mkdir()
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.path.mkdir()
     made = Config("node", "home", "regtest", anchor="/media/key/assent.anchor")
     text = write_config(made).decode()
     for wrong, right in (("", text), ("assent.anchor", ""), ("~/assent.anchor", "")):
         written = text.replace("/media/key/assent.anchor", wrong) if wrong else right
-        place.config_file.write_text(written, encoding="utf-8")
-        place.config_file.chmod(0o600)
+        datadir.config_file.write_text(written, encoding="utf-8")
+        datadir.config_file.chmod(0o600)
         if wrong:
             with pytest.raises(SettingsError, match="write the full path of a file"):
-                read_config(place)
+                read_config(datadir)
         else:
-            assert read_config(place) == made
+            assert read_config(datadir) == made
 
 
 @pytest.mark.parametrize(("found", "told"), [(Anchored(fault="x is damaged"), True), (NO_ANCHOR, False)])

@@ -13,7 +13,7 @@ from worlds.lying_storm import LyingStorm
 
 pytestmark = pytest.mark.slow
 
-LETTERS = int(os.environ.get("ASSENT_STORM_LETTERS", "1000"))
+MESSAGES = int(os.environ.get("ASSENT_STORM_LETTERS", "1000"))
 SCHEMES = ("frost", "musig2")
 LIARS = (("coord",), ("node2",), ("thief",), ("eva",), ("coord", "node2", "thief", "eva"))
 SEED = 5
@@ -28,13 +28,13 @@ ONCE_BYTES = 4_000_000
 @pytest.mark.patient
 @pytest.mark.parametrize("liars", LIARS, ids="+".join)
 @pytest.mark.parametrize("scheme", SCHEMES)
-def test_no_altered_letter_of_any_peer_crashes_a_machine_or_has_something_signed(
+def test_no_altered_message_of_any_peer_crashes_a_machine_or_has_something_signed(
     scheme: str, liars: tuple[str, ...]
 ) -> None:
     storm = LyingStorm(scheme, liars, SEED)
-    letters = LETTERS // (len(LIARS) * len(SCHEMES))
+    messages = MESSAGES // (len(LIARS) * len(SCHEMES))
     before = {name: held_bytes(storm.world.seats[name].machine) for name in HONEST}
-    while storm.blows < letters:
+    while storm.blows < messages:
         storm.blow()
     for name in HONEST:
         if storm.world.seats[name].machine is not None:

@@ -143,9 +143,9 @@ def test_an_offline_signer_asks_about_each_psbt():
     keeper.shown = lambda ticket, others: seen.append(ticket.judgement.decision)
     psbt = payment(world.wallet, script=STRANGER)
     shown, other = world.asks(psbt), world.asks(annotated(psbt))
-    assert world.trip(shown).outcome is Outcome.FINAL
+    assert world.round_trip(shown).outcome is Outcome.FINAL
     keeper.yes = False
-    assert world.trip(other).outcome is Outcome.REFUSED
+    assert world.round_trip(other).outcome is Outcome.REFUSED
     assert seen == [Decision.ASK, Decision.ASK]
     assert {kept.request_id for kept in world.signed("node2")} == {shown.subject.request_id}
 

@@ -7,7 +7,7 @@ from worlds.evil import EvilCoordinator
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import encode, open_letter
+from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
 from cluster.node.owner_commands import Answer
 from cluster.records.journal import KeygenSecond, read
@@ -25,7 +25,7 @@ def test_two_wallets_of_one_index_never_share_a_key() -> None:
     def keep_back(envelope: Envelope) -> list[Envelope]:
         """No certificate of the second wallet arrives."""
         if envelope.sender == "coord":
-            header = open_letter(envelope.letter, envelope.signature, public).header
+            header = open_message(envelope.letter, envelope.signature, public).header
             if (header.kind, header.request_id) == (Kind.KEYGEN_CERTIFICATE, vault_id):
                 return []
         return [envelope]

@@ -12,8 +12,8 @@ from worlds.world import World
 
 from cluster.devices.client_views import SigningView
 from cluster.evidence.proof import Evidence, NotProven, prove
-from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
-from cluster.messages.kinds import HeldParts, Kind, SignedLetter, SignerPart
+from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.messages.kinds import HeldParts, Kind, SignedMessage, SignerPart
 from cluster.node.owner_commands import Answer
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, understand
@@ -37,21 +37,21 @@ def shared(n: int) -> tuple[World, Wallet]:
     return world, world.make_wallet()
 
 
-def with_psbt(world: World, signed: SignedLetter, psbt: bytes) -> SignedLetter:
+def with_psbt(world: World, signed: SignedMessage, psbt: bytes) -> SignedMessage:
     """What a client can do: a letter of the same id, with another PSBT of the same transaction."""
     client = world.seats["client"].identity
-    letter = open_letter(signed.letter, signed.signature, client.public)
-    return seal_letter(letter.header, replace(letter.body, psbt=psbt), client)
+    message = open_message(signed.letter, signed.signature, client.public)
+    return seal_message(message.header, replace(message.body, psbt=psbt), client)
 
 
 def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_its_order() -> None:
     """In one of them the outsider has committed, in the other it has not: the order is right for the first."""
     world, wallet = shared(2)
-    plain, orders = payment(wallet), list[SignedLetter]()
+    plain, orders = payment(wallet), list[SignedMessage]()
 
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.kind is Kind.ORDER:
-            orders.append(SignedLetter(envelope.letter, envelope.signature))
+            orders.append(SignedMessage(envelope.letter, envelope.signature))
         return [envelope]
 
     world.hook = hook
@@ -65,15 +65,15 @@ def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_i
         with pytest.raises(NotProven, match=why):
             prove(Evidence("order-false", backup, 0, 0, (request, orders[0])))
     with pytest.raises(BadRequest, match="request id"):
-        understand(wallet, open_letter(other.letter, other.signature, world.seats["client"].identity.public))
+        understand(wallet, open_message(other.letter, other.signature, world.seats["client"].identity.public))
 
 
 def claim(world: World, view: SigningView, parts: tuple[SignerPart, ...]) -> None:
     """The last node says that it signed in a session of these."""
     name = world.node_names[-1]
-    mouth = Mouth(world.seats[name].identity, world.roster.cluster_id, world.entropy()[:16])
+    message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, world.entropy()[:16])
     signers = [Signer(part.participant, part.pubnonces) for part in parts]
-    signed = mouth.say(
+    signed = message_signer.send(
         Kind.HELD_PARTS,
         world.seats["coord"].identity.public,
         HeldParts(parts),

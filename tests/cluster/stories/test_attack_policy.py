@@ -18,8 +18,8 @@ from cluster.messages.kinds import (
     Verdict,
 )
 from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed
-from cluster.records.clocks import RecoveredKept
-from cluster.records.journal import UsedKept, note
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import UsedRecord, note
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, WalletPath, build_psbt
@@ -85,7 +85,7 @@ def test_a_recovered_node_signs_nothing_that_has_a_budget_until_its_window_has_p
     thief = Thief(BUDGET)
     world = thief.world
     world.stop("node0")
-    world.seats["node0"].disk.append(note(RecoveredKept(world.now.wall_ms, confirmed=False)))
+    world.seats["node0"].disk.append(note(RecoveredRecord(world.now.wall_ms, confirmed=False)))
     world.restart("node0")
     world.answer("node0", ClockConfirmed())
     assert thief.judged("node0", thief.psbt(pay(1_000), coin=1)).codes == ("policy-velocity-sum",)
@@ -128,7 +128,7 @@ def test_a_yes_ends_with_the_request_it_was_given_to() -> None:
     thief.world.advance(200_000)
     assert thief.judged("node0", psbt).decision is Decision.ASK
     again = thief.coordinator.propose("node0", thief.request)
-    assert [letter.body.decision for letter in again] == [Decision.ASK]  # type: ignore[union-attr]
+    assert [message.body.decision for message in again] == [Decision.ASK]  # type: ignore[union-attr]
     thief.world.restart("node0")
     assert thief.judged("node0", psbt).decision is Decision.ASK
     ticket = thief.world.node("node0").ticket(later.request_id)
@@ -193,7 +193,7 @@ def test_a_recovered_node_knows_the_used_addresses_that_it_was_told() -> None:
     world = PolicedWorld(BUDGET)
     wallet = world.make_wallet()
     world.stop("node0")
-    world.seats["node0"].disk.append(note(UsedKept(world.now.wall_ms, 1_200, 7), wallet.wallet_id))
+    world.seats["node0"].disk.append(note(UsedRecord(world.now.wall_ms, 1_200, 7), wallet.wallet_id))
     world.restart("node0")
     known = world.node("node0").keygen.wallets[wallet.wallet_id]
     assert (known.next_receive, known.next_change, known.may_receive) == (1_200, 7, True)

@@ -12,13 +12,13 @@ from worlds.chaos import NODES
 from worlds.evil import signed_by
 from worlds.evil_storm import Storm, allowed, ended_well, held_bytes
 
-from cluster.messages.codec import open_letter
-from cluster.records.journal import RequestKept, read
+from cluster.messages.codec import open_message
+from cluster.records.journal import RequestRecord, read
 from cluster.requests.subject import understand
 
 pytestmark = pytest.mark.slow
 
-LETTERS = int(os.environ.get("ASSENT_STORM_LETTERS", "4000"))
+MESSAGES = int(os.environ.get("ASSENT_STORM_LETTERS", "4000"))
 PER_REQUEST_BYTES = 4_096
 """What is left of a request in memory once it has ended: an id, a code, a few numbers."""
 
@@ -28,11 +28,11 @@ ONCE_BYTES = 1_000_000
 
 @pytest.mark.patient
 def test_nothing_is_signed_that_was_not_approved_and_nothing_grows() -> None:
-    storm = Storm(seed=LETTERS)
-    for _ in range(max(1_000, LETTERS // 10)):
+    storm = Storm(seed=MESSAGES)
+    for _ in range(max(1_000, MESSAGES // 10)):
         storm.blow()
     before, asked = {name: held_bytes(storm.world.node(name)) for name in NODES}, storm.asked
-    while storm.letters < LETTERS:
+    while storm.letters < MESSAGES:
         storm.blow()
     world = storm.world
     for name in NODES:
@@ -45,11 +45,11 @@ def test_nothing_is_signed_that_was_not_approved_and_nothing_grows() -> None:
         for record in world.seats[name].disk:
             if record.kind == "request":
                 kept = read(record)
-                assert isinstance(kept, RequestKept)
-                letter = open_letter(
+                assert isinstance(kept, RequestRecord)
+                message = open_message(
                     kept.request.letter, kept.request.signature, world.seats["client"].identity.public
                 )
-                subject = understand(storm.wallet, letter)
+                subject = understand(storm.wallet, message)
                 subjects[subject.request_id] = subject
         for entry in signed_by(world, name):
             signed += 1

@@ -12,11 +12,11 @@ from worlds.evil import resigned
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import encode, open_letter
+from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown
-from cluster.records.journal import ComplaintKept, KeygenSecond, WalletKept, read
+from cluster.records.journal import ComplaintRecord, KeygenSecond, WalletRecord, read
 from cluster.roster.roster import digest
 
 pytestmark = pytest.mark.slow
@@ -80,7 +80,7 @@ def nothing_contradicts(world: World, subject: bytes) -> None:
         made |= {wallet.key.wallet_key.key.public_key: name for wallet in node.keygen.wallets.values()}
         entries = [read(record) for record in world.seats[name].disk]
         assert sum(isinstance(entry, KeygenSecond) for entry in entries) <= 1
-        assert sum(isinstance(entry, WalletKept) for entry in entries) <= 1
+        assert sum(isinstance(entry, WalletRecord) for entry in entries) <= 1
     assert len(made) <= 1
     for name in (*world.node_names, "coord"):
         world.stop(name)
@@ -104,7 +104,7 @@ def test_one_liar_in_a_ceremony(data: st.DataObject, liar: str, kind: Kind) -> N
         told.append(True)
         name = data.draw(st.sampled_from(FIELDS[kind]))
         public = world.seats[liar].identity.public
-        body = open_letter(envelope.letter, envelope.signature, public).body
+        body = open_message(envelope.letter, envelope.signature, public).body
         return [resigned(world, envelope, **{name: bent(data, getattr(body, name))})]
 
     world.hook = hook
@@ -113,7 +113,7 @@ def test_one_liar_in_a_ceremony(data: st.DataObject, liar: str, kind: Kind) -> N
     about = {
         entry.about
         for record in world.seats["coord"].disk
-        if isinstance(entry := read(record), ComplaintKept) and entry.code.startswith("keygen-")
+        if isinstance(entry := read(record), ComplaintRecord) and entry.code.startswith("keygen-")
     }
     # A coordinator that lies on its way out fools its own honest records, and these hold no evidence.
     assert liar == "coord" or about <= {world.seats[liar].identity.public}

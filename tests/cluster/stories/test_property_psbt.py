@@ -21,7 +21,7 @@ from worlds.policed import PolicedWorld
 from worlds.psbt_mutations import Draft, Output, draft, random_mutations, structured_mutations
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.messages.codec import Letter, Mouth
+from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import (
     MAX_PSBT_BYTES,
     NO_ID,
@@ -32,7 +32,7 @@ from cluster.messages.kinds import (
     OrderEntry,
     PartialSignatures,
     Request,
-    SignedLetter,
+    SignedMessage,
     Verdict,
 )
 from cluster.requests.bad_request import BadRequest
@@ -81,7 +81,7 @@ class Siege:
         self.wallet = self.world.make_wallet()
         self.coordinator = EvilCoordinator(self.world)
         self.client = self.world.seats["client"].identity
-        self.mouth = Mouth(self.client, self.world.roster.cluster_id, b"mean" * 4)
+        self.message_signer = MessageSigner(self.client, self.world.roster.cluster_id, b"mean" * 4)
         self.own_scripts = {
             self.wallet.public.script(WalletPath(branch, index))
             for branch in (0, 1)
@@ -116,7 +116,7 @@ class Siege:
         verdict, _ = self._judged(psbt, subject.request_id)
         return subject if verdict.decision is Decision.APPROVE else verdict
 
-    def _judged(self, psbt: bytes, request_id: bytes) -> tuple[Verdict, SignedLetter]:
+    def _judged(self, psbt: bytes, request_id: bytes) -> tuple[Verdict, SignedMessage]:
         request = self.letter(psbt, request_id)
         answers = self.coordinator.propose("node0", request)
         if isinstance(answers[0].body, Busy):
@@ -127,9 +127,9 @@ class Siege:
         assert isinstance(verdict, Verdict), answers
         return verdict, request
 
-    def letter(self, psbt: bytes, request_id: bytes) -> SignedLetter:
+    def letter(self, psbt: bytes, request_id: bytes) -> SignedMessage:
         """The client's own signature under anything."""
-        return self.mouth.say(
+        return self.message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
             Request(psbt, "", bytes(32)),
@@ -155,7 +155,7 @@ class Siege:
         signatures = subject.route.group.aggregate(signers, psigs, subject.tasks(frozenset(ids)))
         return subject.finish(Signed(signatures, ids)).tx
 
-    def _approval(self, name: str, subject: Subject) -> tuple[Letter, Letter]:
+    def _approval(self, name: str, subject: Subject) -> tuple[Message, Message]:
         answers = self.coordinator.propose(name, self.letter(subject.psbt, subject.request_id))
         assert len(answers) == 2, (name, answers)
         return answers[0], answers[1]
@@ -297,18 +297,18 @@ def test_a_structured_lie_is_never_signed(version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [0, 2])
-def test_a_letter_whose_bytes_the_coordinator_changed_is_never_read(version: int) -> None:
+def test_a_message_whose_bytes_the_coordinator_changed_is_never_read(version: int) -> None:
     siege = Siege()
     subject = describe(siege.wallet, Request(siege.good(version, 1), "", bytes(32)), siege.client.public)
     true = siege.letter(subject.psbt, subject.request_id)
     dice = random.Random(version)
     height = siege.world.node("node0").head.height
-    for letter in random_mutations(true.letter, seed=version, count=500):
+    for message in random_mutations(true.letter, seed=version, count=500):
         signature = true.signature
-        if letter == true.letter:
+        if message == true.letter:
             at = dice.randrange(64)
             signature = signature[:at] + bytes([signature[at] ^ 1]) + signature[at + 1 :]
-        assert siege.coordinator.propose("node0", SignedLetter(letter, signature)) == []
+        assert siege.coordinator.propose("node0", SignedMessage(message, signature)) == []
     node = siege.world.node("node0")
     assert not node.signing.tickets.whole
     assert node.head.height - height < 100, "complaints are counted, not piled up"

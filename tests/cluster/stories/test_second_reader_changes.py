@@ -12,10 +12,10 @@ from worlds.policed import kept_policy
 from worlds.wire import Envelope
 
 from assent.cli.commands import run
-from cluster.messages.codec import Mouth, encode, open_letter
+from cluster.messages.codec import MessageSigner, encode, open_message
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
 from cluster.process.party import opened, policies_in_force
-from cluster.records.journal import WalletKept
+from cluster.records.journal import WalletRecord
 from cluster.storage.datadir import DataDir
 from cluster.wallets.scheme_table import SCHEMES
 
@@ -72,8 +72,10 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
     """The coordinator says this to ann, whatever is true."""
     world, request_id = company.world, company.request_id
     coord, ann = world.seats["coord"].identity, world.seats["ann"].identity.public
-    mouth = Mouth(coord, world.roster.cluster_id, world.entropy()[:16])
-    signed = mouth.say(kind, ann, body, request_id=request_id, expires_at_ms=world.now.wall_ms + 60_000)
+    message_signer = MessageSigner(coord, world.roster.cluster_id, world.entropy()[:16])
+    signed = message_signer.send(
+        kind, ann, body, request_id=request_id, expires_at_ms=world.now.wall_ms + 60_000
+    )
     step = world.person("ann").receive(
         coord.public, signed.letter, signed.signature, world.now, world.entropy()
     )
@@ -141,14 +143,14 @@ def test_an_announcement_that_was_held_back_replaces_no_newer_one() -> None:
     world.run(ms=1_000)
     new = world.pending().terms.id
     assert world.heard("node1").terms.id == new
-    change = open_letter(held[0].letter, held[0].signature, world.identity("coord").public)
+    change = open_message(held[0].letter, held[0].signature, world.identity("coord").public)
     assert isinstance(change.body, PolicyRelay)
     again = world.letter(world.identity("coord"), Kind.POLICY_RELAY, change.body, to="node1")
     world.hand_over("node1", world.identity("coord"), again)
     heard = world.node("node1").policies.heard.heard
     assert {i: one.state for i, one in heard.items()} == {old: "replaced", new: "pending"}
     world.restart("node1")
-    world.say("node1", new, False)
+    world.send("node1", new, False)
     assert world.node("node0").policies.own.ended[new].code == "cancelled"
 
 
@@ -167,13 +169,13 @@ def test_a_profile_of_one_wallet_that_no_longer_loads_may_be_replaced_at_rest(
     assert run([*init, "--passphrase-file", "pass", "--policy", "alone.yaml"]) == 0
     charter = ChangingWorld().charter()
     set_it = ["policy", "set", "alone.yaml", "--wallet", charter.name, "--datadir", "home"]
-    place = DataDir(tmp_path / "home", "regtest")
+    datadir = DataDir(tmp_path / "home", "regtest")
     for text, code, version in (("", 3, 0), (OWNER_ALONE, 3, 0), ("schema: 9\n", 0, 5)):
-        with opened(place, "node") as party:
+        with opened(datadir, "node") as party:
             if not text:
-                party.remember(WalletKept(1, encode(charter), b""), wallet_id=charter.wallet_id)
+                party.append_records(WalletRecord(1, encode(charter), b""), wallet_id=charter.wallet_id)
             else:
-                party.remember(kept_policy(text, 1, version=4), wallet_id=charter.wallet_id)
+                party.append_records(kept_policy(text, 1, version=4), wallet_id=charter.wallet_id)
         capsys.readouterr()
         assert run([*set_it, "--passphrase-file", "pass", "--json"]) == code
         out, err = capsys.readouterr()
@@ -181,7 +183,7 @@ def test_a_profile_of_one_wallet_that_no_longer_loads_may_be_replaced_at_rest(
             assert "start it" in err
         else:
             assert json.loads(out)["version"] == version
-    with opened(place, "node") as party:
+    with opened(datadir, "node") as party:
         assert policies_in_force(party)[charter.wallet_id].version == 5
     assert run([*set_it[:3], "--wallet", "none", *set_it[5:], "--passphrase-file", "pass"]) == 3
 

@@ -14,7 +14,7 @@ from worlds.world import World
 
 from cluster.coordinator.held_requests import MAX_TOLD
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import Mouth, open_inner
+from cluster.messages.codec import MessageSigner, open_inner
 from cluster.messages.kinds import (
     Cosigned,
     Decision,
@@ -25,7 +25,7 @@ from cluster.messages.kinds import (
     PartlySigned,
     SignerPart,
 )
-from cluster.records.journal import ComplaintKept, CosigningKept, read
+from cluster.records.journal import ComplaintRecord, CosigningRecord, read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import answer_in, parts_from, with_parts
 from cluster.requests.subject import check_parts, ended, joined
@@ -72,7 +72,7 @@ def hands_in(world: World, view: SigningView, *parts: SignerPart) -> None:
 
 def complaints(world: World) -> list[str]:
     entries = [read(record) for seat in world.seats.values() for record in seat.disk]
-    return [entry.code for entry in entries if isinstance(entry, ComplaintKept)]
+    return [entry.code for entry in entries if isinstance(entry, ComplaintRecord)]
 
 
 @pytest.mark.slow
@@ -222,8 +222,10 @@ def test_nobody_but_the_client_that_asked_hands_an_answer_in(
     view = asked(world, wallet, core)
     signed = core.sign(view.subject, view.parts)
     for identity_of in ("other", "node0"):
-        mouth = Mouth(world.seats[identity_of].identity, world.roster.cluster_id, b"life" * 4)
-        said = mouth.say(
+        message_signer = MessageSigner(
+            world.seats[identity_of].identity, world.roster.cluster_id, b"life" * 4
+        )
+        said = message_signer.send(
             Kind.COSIGNED,
             world.seats["coord"].identity.public,
             Cosigned((signed,)),
@@ -316,7 +318,9 @@ def test_a_restart_while_it_waits_loses_nothing(core: Outsiderly, who: str) -> N
     hands_in(world, view, core.sign(view.subject, view.parts))
     assert world.run(lambda: view.final is not None)
     assert world.run(lambda: not world.node("node0").signing.tickets.whole)
-    kept = [entry for record in world.seats["coord"].disk if isinstance(entry := read(record), CosigningKept)]
+    kept = [
+        entry for record in world.seats["coord"].disk if isinstance(entry := read(record), CosigningRecord)
+    ]
     assert len(kept) == 1
 
 
@@ -377,11 +381,11 @@ def test_no_second_session_replaces_the_one_that_went_out(core: Outsiderly) -> N
     entries = tuple(evil.entry(name, view.request) for name in world.node_names)
     parts = []
     for i, name in enumerate(world.node_names):
-        [letter] = evil.tell(name, Kind.ORDER, Order(entries, (2,)), **about)
+        [message] = evil.tell(name, Kind.ORDER, Order(entries, (2,)), **about)
         nonces = open_inner(entries[i].nonces, Kind.NONCES).body
-        assert isinstance(letter.body, PartialSignatures)
+        assert isinstance(message.body, PartialSignatures)
         assert isinstance(nonces, Nonces)
-        parts.append(SignerPart(i, nonces.pubnonces, letter.body.psigs))
+        parts.append(SignerPart(i, nonces.pubnonces, message.body.psigs))
     second = (*parts, first[2])
     check_parts(view.subject, second)
     evil.tell("client", Kind.PARTLY_SIGNED, PartlySigned(second), **about)

@@ -20,7 +20,7 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown
-from cluster.records.journal import SignedKept, read
+from cluster.records.journal import SignedRecord, read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 
@@ -188,13 +188,13 @@ def test_a_stored_answer_is_repeated_byte_for_byte_after_a_restart(prepared: Pre
     assert world.run(
         lambda: bool(orders) and "signed" in {r.kind for r in world.seats["node0"].disk}, ms=30_000
     )
-    stored = [e for e in (read(r) for r in world.seats["node0"].disk) if isinstance(e, SignedKept)]
+    stored = [e for e in (read(r) for r in world.seats["node0"].disk) if isinstance(e, SignedRecord)]
     world.stop("node0")
     world.restart("node0")
     world.deliver(orders[0])
     sent = [o for o in world.seats["node0"].said if stored[0].psigs[0] in o.letter]
     assert len(sent) >= 2
-    assert [e for e in (read(r) for r in world.seats["node0"].disk) if isinstance(e, SignedKept)] == stored
+    assert [e for e in (read(r) for r in world.seats["node0"].disk) if isinstance(e, SignedRecord)] == stored
     assert not final(view)
 
 

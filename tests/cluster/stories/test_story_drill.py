@@ -11,7 +11,7 @@ from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import DrillView
-from cluster.messages.codec import Letter, Mouth, open_letter, seal_letter
+from cluster.messages.codec import Message, MessageSigner, open_message, seal_message
 from cluster.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
@@ -22,7 +22,7 @@ from cluster.messages.drills import (
     DrillRequest,
     DrillRound,
 )
-from cluster.messages.kinds import Kind, SignedLetter
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.node.drills import MAX_LIVE
 from cluster.node.owner_commands import Freeze
 from cluster.records.drills import DrillPassed, DrillSigned
@@ -120,8 +120,8 @@ def test_a_node_that_signs_wrongly_is_found_and_the_others_are_drilled() -> None
         if envelope.sender != "node1" or envelope.kind is not Kind.DRILL_PSIGS:
             return [envelope]
         seat = world.seats["node1"]
-        letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
-        signed = seal_letter(letter.header, replace(letter.body, psigs=(b"\x01" * 32,)), seat.identity)
+        message = open_message(envelope.letter, envelope.signature, seat.identity.public)
+        signed = seal_message(message.header, replace(message.body, psigs=(b"\x01" * 32,)), seat.identity)
         return [Envelope(envelope.sender, envelope.addressee, signed.letter, signed.signature)]
 
     world.hook = hook
@@ -177,7 +177,7 @@ def test_the_challenge_is_no_transaction_and_its_key_is_no_address() -> None:
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.kind is Kind.DRILL_FINAL and envelope.addressee == "client":
             public = world.seats["coord"].identity.public
-            body = open_letter(envelope.letter, envelope.signature, public).body
+            body = open_message(envelope.letter, envelope.signature, public).body
             assert isinstance(body, DrillFinal)
             finals.append(body)
         return [envelope]
@@ -200,17 +200,17 @@ def test_the_challenge_is_no_transaction_and_its_key_is_no_address() -> None:
 
 def request(
     world: World, wallet: Wallet, who: str = "client", *, life_ms: int = DRILL_LIFE_MS
-) -> SignedLetter:
+) -> SignedMessage:
     """A drill as this party would ask for it."""
     identity = world.seats[who].identity
     body = DrillRequest(world.entropy(), world.now.wall_ms, copy_digest(wallet))
-    return Mouth(identity, world.roster.cluster_id, world.entropy()[:16]).say(
+    return MessageSigner(identity, world.roster.cluster_id, world.entropy()[:16]).send(
         Kind.DRILL_REQUEST, world.seats["coord"].identity.public, body, wallet_id=wallet.wallet_id,
         request_id=drill_id(wallet.wallet_id, identity.public, body), expires_at_ms=world.now.wall_ms + life_ms,
     )  # fmt: skip
 
 
-def ids(wallet: Wallet, signed: SignedLetter) -> dict[str, bytes]:
+def ids(wallet: Wallet, signed: SignedMessage) -> dict[str, bytes]:
     from cluster.messages.codec import open_inner
 
     return {
@@ -220,8 +220,8 @@ def ids(wallet: Wallet, signed: SignedLetter) -> dict[str, bytes]:
 
 
 def propose(
-    evil: EvilCoordinator, node: str, wallet: Wallet, signed: SignedLetter, number: int = 0
-) -> list[Letter]:
+    evil: EvilCoordinator, node: str, wallet: Wallet, signed: SignedMessage, number: int = 0
+) -> list[Message]:
     return evil.tell(node, Kind.DRILL_PROPOSE, DrillPropose(signed, number), **ids(wallet, signed))
 
 
@@ -229,11 +229,11 @@ def order(
     evil: EvilCoordinator,
     node: str,
     wallet: Wallet,
-    signed: SignedLetter,
-    letters: list[Letter],
+    signed: SignedMessage,
+    messages: list[Message],
     number: int = 0,
-) -> list[Letter]:
-    body = DrillOrder(number, tuple(letter.signed for letter in letters))
+) -> list[Message]:
+    body = DrillOrder(number, tuple(message.signed for message in messages))
     return evil.tell(node, Kind.DRILL_ORDER, body, **ids(wallet, signed))
 
 
@@ -251,25 +251,25 @@ def test_only_a_client_has_a_drill_and_not_for_ever() -> None:
     assert not propose(evil, "node0", wallet, other)
 
 
-def replace_header(world: World, signed: SignedLetter) -> SignedLetter:
+def replace_header(world: World, signed: SignedMessage) -> SignedMessage:
     """The same letter under another drill's id, signed anew by its client."""
     identity = world.seats["client"].identity
-    letter = open_letter(signed.letter, signed.signature, identity.public)
-    return seal_letter(replace(letter.header, request_id=bytes(32)), letter.body, identity)
+    message = open_message(signed.letter, signed.signature, identity.public)
+    return seal_message(replace(message.header, request_id=bytes(32)), message.body, identity)
 
 
 def test_a_nonce_serves_one_session_and_the_same_order_gets_the_same_bytes() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
     signed = request(world, wallet)
-    letters = [propose(evil, name, wallet, signed)[0] for name in world.node_names]
-    chosen = letters[:2] if wallet.charter.is_tree else letters
+    messages = [propose(evil, name, wallet, signed)[0] for name in world.node_names]
+    chosen = messages[:2] if wallet.charter.is_tree else messages
     [first] = order(evil, "node0", wallet, signed, chosen)
     [again] = order(evil, "node0", wallet, signed, chosen)
     assert isinstance(first.body, DrillPsigs)
     assert first.body == again.body
     assert len(first.body.psigs) == 1
-    [other] = order(evil, "node0", wallet, signed, [letters[0], letters[2]])
+    [other] = order(evil, "node0", wallet, signed, [messages[0], messages[2]])
     assert isinstance(other.body, DrillPsigs)
     assert not other.body.psigs, "its nonce is gone"
     kept = entries(world, "node0", DrillSigned)
@@ -285,8 +285,8 @@ def test_an_order_is_checked_by_each_signer() -> None:
     one, two, three = [propose(evil, name, wallet, signed)[0] for name in world.node_names]
     foreign = propose(evil, "node1", wallet, another)[0]
     later = propose(evil, "node1", wallet, signed, 1)[0]
-    for letters in ([one], [two, three], [two, one], [one, one], [one, foreign], [one, later]):
-        assert not order(evil, "node0", wallet, signed, letters)
+    for messages in ([one], [two, three], [two, one], [one, one], [one, foreign], [one, later]):
+        assert not order(evil, "node0", wallet, signed, messages)
     assert not entries(world, "node0", DrillSigned)
 
 
@@ -295,9 +295,9 @@ def test_ordering_for_ever_fills_no_disk() -> None:
     evil = EvilCoordinator(world)
     signed = request(world, wallet)
     for _ in range(MAX_ROUNDS + 5):
-        letters = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
-        order(evil, "node0", wallet, signed, letters)
-        order(evil, "node1", wallet, signed, letters)
+        messages = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
+        order(evil, "node0", wallet, signed, messages)
+        order(evil, "node1", wallet, signed, messages)
     assert len(entries(world, "node0", DrillSigned)) == MAX_ROUNDS
 
 
@@ -311,8 +311,8 @@ def test_no_restart_and_no_other_drill_lets_one_be_ordered_for_longer() -> None:
         if number % 8 == 4:
             for _ in range(MAX_LIVE):  # nodes forget the oldest
                 propose(evil, "node0", wallet, request(world, wallet))
-        letters = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
-        order(evil, "node0", wallet, signed, letters)
+        messages = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
+        order(evil, "node0", wallet, signed, messages)
     assert len(entries(world, "node0", DrillSigned)) == MAX_ROUNDS
 
 
@@ -321,8 +321,8 @@ def test_drills_proposed_at_once_are_no_more_than_the_policy_lets_be_signed() ->
     evil = EvilCoordinator(world)
     asked = [request(world, wallet) for _ in range(3)]
     given = [[propose(evil, name, wallet, each)[0] for name in ("node0", "node1")] for each in asked]
-    for each, letters in zip(asked, given, strict=True):
-        order(evil, "node0", wallet, each, letters)
+    for each, messages in zip(asked, given, strict=True):
+        order(evil, "node0", wallet, each, messages)
     assert len(entries(world, "node0", DrillSigned)) == 1
 
 
@@ -334,13 +334,15 @@ def test_a_final_that_proves_nothing_counts_nowhere() -> None:
     lie = DrillFinal((DrillRound(0, (0, 1), b"\x01" * 64),), (), ())
     evil.tell("node0", Kind.DRILL_FINAL, lie, **ids(wallet, signed))
     assert not entries(world, "node0", DrillPassed)
-    assert world.node("node0").complaints.counts[evil.mouth.public, "drill-invalid"] == 1
+    assert world.node("node0").complaints.counts[evil.message_signer.public, "drill-invalid"] == 1
     view = drill(world, wallet)
-    letter = evil.mouth.say(
+    message = evil.message_signer.send(
         Kind.DRILL_FINAL, world.seats["client"].identity.public, lie, wallet_id=wallet.wallet_id,
         request_id=view.drill_id, expires_at_ms=world.now.wall_ms + 60_000,
     )  # fmt: skip
-    world.client.receive(evil.mouth.public, letter.letter, letter.signature, world.now, world.entropy())
+    world.client.receive(
+        evil.message_signer.public, message.letter, message.signature, world.now, world.entropy()
+    )
     assert not view.over
     assert "none of this drill" in world.client.trouble
 
@@ -349,9 +351,9 @@ def test_nonces_of_a_drill_die_with_a_clock_jump_and_after_a_minute() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
     signed = request(world, wallet)
-    letters = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
+    messages = [propose(evil, name, wallet, signed)[0] for name in ("node0", "node1")]
     world.advance(61_000)
-    [gone] = order(evil, "node0", wallet, signed, letters)
+    [gone] = order(evil, "node0", wallet, signed, messages)
     assert isinstance(gone.body, DrillPsigs)
     assert not gone.body.psigs
     assert isinstance(propose(evil, "node0", wallet, signed)[0].body, DrillNonces)
@@ -359,12 +361,12 @@ def test_nonces_of_a_drill_die_with_a_clock_jump_and_after_a_minute() -> None:
 
 def test_a_drill_that_went_well_is_written_down_once_however_often_it_is_brought_back() -> None:
     world, wallet = made()
-    finals: list[Letter] = []
+    finals: list[Message] = []
 
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.kind is Kind.DRILL_FINAL and envelope.addressee == "node0":
             public = world.seats["coord"].identity.public
-            finals.append(open_letter(envelope.letter, envelope.signature, public))
+            finals.append(open_message(envelope.letter, envelope.signature, public))
         return [envelope]
 
     world.hook = hook

@@ -10,7 +10,7 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
-from cluster.messages.codec import BadLetter, encode
+from cluster.messages.codec import BadMessage, encode
 from cluster.messages.kinds import (
     NO_ID,
     Busy,
@@ -27,12 +27,12 @@ from cluster.messages.kinds import (
     Order,
     OrderEntry,
     PartialSignatures,
-    SignedLetter,
+    SignedMessage,
     Verdict,
 )
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
@@ -45,17 +45,17 @@ class Plot:
     world: World
     evil: EvilCoordinator
     wallet: Wallet
-    request: SignedLetter
+    request: SignedMessage
     request_id: bytes
-    other: SignedLetter
+    other: SignedMessage
     other_id: bytes
 
     def order(self, node: str, *entries: OrderEntry, request_id: bytes | None = None) -> list:  # type: ignore[type-arg]
         return self.evil.order(node, entries, self.wallet.wallet_id, request_id or self.request_id)
 
-    def complaints(self) -> list[ComplaintKept]:
+    def complaints(self) -> list[ComplaintRecord]:
         entries = [read(r) for n in self.world.node_names for r in self.world.seats[n].disk]
-        return [entry for entry in entries if isinstance(entry, ComplaintKept)]
+        return [entry for entry in entries if isinstance(entry, ComplaintRecord)]
 
     def nothing_signed(self) -> bool:
         return not any(signed_by(self.world, name) for name in self.world.node_names)
@@ -84,7 +84,7 @@ def plot(world: World | None = None) -> Plot:
 
 
 def kinds(answers: list) -> list[Kind]:  # type: ignore[type-arg]
-    return [letter.header.kind for letter in answers]
+    return [message.header.kind for message in answers]
 
 
 def test_the_tools_of_the_plot_sign_when_used_honestly() -> None:
@@ -98,7 +98,7 @@ def test_a_swapped_transaction_is_not_what_the_client_signed() -> None:
     scene = plot()
     inner = msgspec.msgpack.decode(scene.request.letter)
     inner[1][0] = payment(scene.wallet, amount_sats=99_000)
-    forged = SignedLetter(msgspec.msgpack.encode(inner), scene.request.signature)
+    forged = SignedMessage(msgspec.msgpack.encode(inner), scene.request.signature)
     assert scene.evil.propose("node0", forged) == []
     assert not scene.world.node("node0").signing.tickets.whole
 
@@ -130,7 +130,7 @@ def test_a_nonce_that_its_owner_did_not_sign_is_refused() -> None:
     mine, theirs = (scene.evil.entry(name, scene.request) for name in ("node0", "node1"))
     inner = msgspec.msgpack.decode(theirs.nonces.letter)
     inner[1][0][0] = msgspec.msgpack.decode(mine.nonces.letter)[1][0][0]
-    forged = OrderEntry(theirs.verdict, SignedLetter(msgspec.msgpack.encode(inner), theirs.nonces.signature))
+    forged = OrderEntry(theirs.verdict, SignedMessage(msgspec.msgpack.encode(inner), theirs.nonces.signature))
     assert scene.order("node0", mine, forged) == []
     assert scene.order("node0", mine, OrderEntry(theirs.verdict, mine.nonces)) == []
     assert scene.nothing_signed()
@@ -264,7 +264,7 @@ def test_the_client_believes_no_final_either() -> None:
         Busy(1),
     ):
         kind = {Final: Kind.FINAL, Gone: Kind.GONE, Busy: Kind.BUSY}[type(body)]
-        signed = scene.evil.mouth.say(
+        signed = scene.evil.message_signer.send(
             kind,
             world.seats["client"].identity.public,
             body,
@@ -281,9 +281,9 @@ def test_invalid_nonces_in_an_order_cost_one_batch_and_nothing_else() -> None:
     scene = plot()
     world = scene.world
     mine, theirs = (scene.evil.entry(name, scene.request) for name in ("node0", "node1"))
-    mouth = world.node("node1")._mouth
+    message_signer = world.node("node1")._message_signer
     for rubbish in (bytes(66), b"\x02" + b"\xff" * 65, b"\x04" * 66):
-        letter = mouth.say(
+        message = message_signer.send(
             Kind.NONCES,
             world.seats["coord"].identity.public,
             Nonces((rubbish,), world.now.wall_ms + 60_000),
@@ -291,28 +291,28 @@ def test_invalid_nonces_in_an_order_cost_one_batch_and_nothing_else() -> None:
             request_id=scene.request_id,
             expires_at_ms=world.now.wall_ms + 60_000,
         )
-        assert kinds(scene.order("node0", mine, OrderEntry(theirs.verdict, letter))) == [Kind.GONE]
+        assert kinds(scene.order("node0", mine, OrderEntry(theirs.verdict, message))) == [Kind.GONE]
         mine = scene.evil.entry("node0", scene.request)
     assert scene.nothing_signed()
 
 
-def test_letters_for_others_and_of_other_clusters_are_complaints() -> None:
+def test_messages_for_others_and_of_other_clusters_are_complaints() -> None:
     scene = plot()
     world = scene.world
     me, evil = world.seats["node0"].identity.public, scene.evil
     hello = Hello(1, (), NO_ID, 0, NO_ID, 0, ())
     later = world.now.wall_ms + 60_000
-    other = type(evil.mouth)(world.seats["coord"].identity, b"\x09" * 32, b"evil" * 4)
-    letters = {
-        "letter-cluster": other.say(Kind.HELLO, me, hello, expires_at_ms=later),
-        "letter-addressee": evil.mouth.say(Kind.HELLO, NO_ID, hello, expires_at_ms=later),
-        "letter-role": evil.mouth.say(Kind.GONE, me, Gone("x"), expires_at_ms=later),
-        "version-mismatch": evil.mouth.say(Kind.HELLO, me, hello, expires_at_ms=later),
+    other = type(evil.message_signer)(world.seats["coord"].identity, b"\x09" * 32, b"evil" * 4)
+    messages = {
+        "letter-cluster": other.send(Kind.HELLO, me, hello, expires_at_ms=later),
+        "letter-addressee": evil.message_signer.send(Kind.HELLO, NO_ID, hello, expires_at_ms=later),
+        "letter-role": evil.message_signer.send(Kind.GONE, me, Gone("x"), expires_at_ms=later),
+        "version-mismatch": evil.message_signer.send(Kind.HELLO, me, hello, expires_at_ms=later),
     }
-    for code, signed in letters.items():
+    for code, signed in messages.items():
         assert evil.hand_over("node0", signed) == []
         assert code in {c for _, c in world.node("node0").complaints.counts}
-    assert len(scene.complaints()) == len(letters)
+    assert len(scene.complaints()) == len(messages)
 
 
 def test_what_a_bad_network_or_a_lost_disk_may_cause_is_dropped_and_accuses_nobody() -> None:
@@ -327,7 +327,7 @@ def test_what_a_bad_network_or_a_lost_disk_may_cause_is_dropped_and_accuses_nobo
     entries = [evil.entry(name, scene.request) for name in ("node0", "node1")]
     before, later = list(world.seats["node0"].disk), world.now.wall_ms + 60_000
     order = Order(tuple(entries))
-    late = evil.mouth.say(
+    late = evil.message_signer.send(
         Kind.ORDER,
         me,
         order,
@@ -336,16 +336,16 @@ def test_what_a_bad_network_or_a_lost_disk_may_cause_is_dropped_and_accuses_nobo
         expires_at_ms=world.now.wall_ms - 1,
     )
     lost = {
-        "request-unknown": evil.mouth.say(Kind.ORDER, me, order, expires_at_ms=later, **ids),
-        "keygen-unknown": evil.mouth.say(
+        "request-unknown": evil.message_signer.send(Kind.ORDER, me, order, expires_at_ms=later, **ids),
+        "keygen-unknown": evil.message_signer.send(
             Kind.KEYGEN_START, me, KeygenStart((scene.request,)), expires_at_ms=later, **ids
         ),
-        "drill-unknown": evil.mouth.say(
+        "drill-unknown": evil.message_signer.send(
             Kind.DRILL_ORDER, me, DrillOrder(0, (scene.request,)), expires_at_ms=later, **ids
         ),
     }
-    letters = {"letter-expired": late, **lost, "letter-repeated": lost["request-unknown"]}
-    for code, signed in letters.items():
+    messages = {"letter-expired": late, **lost, "letter-repeated": lost["request-unknown"]}
+    for code, signed in messages.items():
         assert evil.hand_over("node0", signed) == []
         assert node.complaints.dropped[coordinator, code] == 1
     assert world.seats["node0"].disk == before
@@ -448,8 +448,8 @@ def test_no_address_without_every_acknowledgement() -> None:
     for wrong in ((*acks, acks[0]), tuple(acks), (acks[1], acks[0], acks[0]), (*acks, bytes(64))):
         evil.tell("node0", Kind.KEYGEN_FINAL, KeygenFinal(data, wrong), **ids)
         evil.tell("node0", Kind.KEYGEN_FINAL, KeygenFinal(b"other", wrong), **ids)
-        with pytest.raises(BadLetter, match="keygen-acks"):
-            view.hear_final(KeygenFinal(data, wrong), {})
+        with pytest.raises(BadMessage, match="keygen-acks"):
+            view.receive_final(KeygenFinal(data, wrong), {})
         assert view.wallet is None
     world.answer("node2", CopyShown(wallet.wallet_id, wallet.acknowledgement))
     whole = (*acks, world.node("node2").keygen.plans[subject].ack)
@@ -458,12 +458,12 @@ def test_no_address_without_every_acknowledgement() -> None:
     assert world.node("node0").keygen.plans[subject].stage == "copied"
     evil.tell("node0", Kind.KEYGEN_FINAL, KeygenFinal(data, whole), **ids)
     assert world.node("node0").keygen.plans[subject].stage == "complete"
-    view.hear_final(KeygenFinal(data, whole), {})
+    view.receive_final(KeygenFinal(data, whole), {})
     assert view.wallet is not None
 
 
 @pytest.mark.parametrize("wallet_index", [0, 1])
-def test_letters_about_the_wrong_wallet_reach_nothing(wallet_index: int) -> None:
+def test_messages_about_the_wrong_wallet_reach_nothing(wallet_index: int) -> None:
     world = World()
     first = world.make_wallet(0, "first")
     second = world.make_wallet(1, "second")

@@ -12,9 +12,9 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import open_letter, seal_letter
+from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import Gone, KeygenFault, Kind, PartialSignatures
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 
 Trick = Callable[[World, Envelope], Iterable[Envelope]]
 
@@ -119,9 +119,9 @@ def played(trick: Trick, liars: tuple[str, ...], t: int, n: int) -> tuple[World,
     return world, view
 
 
-def complaints(world: World) -> list[ComplaintKept]:
+def complaints(world: World) -> list[ComplaintRecord]:
     entries = (read(record) for record in world.seats["coord"].disk)
-    return [entry for entry in entries if isinstance(entry, ComplaintKept)]
+    return [entry for entry in entries if isinstance(entry, ComplaintRecord)]
 
 
 @pytest.mark.slow
@@ -192,10 +192,10 @@ def always_gone(world: World, envelope: Envelope) -> Iterable[Envelope]:
         return [envelope]
 
     seat = world.seats[envelope.sender]
-    letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
-    assert isinstance(letter.body, PartialSignatures)
-    header = msgspec.structs.replace(letter.header, kind=Kind.GONE)
-    gone = seal_letter(header, Gone("nonces-gone"), seat.identity)
+    message = open_message(envelope.letter, envelope.signature, seat.identity.public)
+    assert isinstance(message.body, PartialSignatures)
+    header = msgspec.structs.replace(message.header, kind=Kind.GONE)
+    gone = seal_message(header, Gone("nonces-gone"), seat.identity)
     return [Envelope(envelope.sender, "coord", gone.letter, gone.signature, 1)]
 
 
@@ -247,11 +247,11 @@ def test_message_two_cannot_be_taken_back_by_a_fault() -> None:
             return [envelope]
 
         seat = world.seats["node1"]
-        letter = open_letter(envelope.letter, envelope.signature, seat.identity.public)
+        message = open_message(envelope.letter, envelope.signature, seat.identity.public)
         header = msgspec.structs.replace(
-            letter.header, kind=Kind.KEYGEN_FAULT, sequence=letter.header.sequence + 1
+            message.header, kind=Kind.KEYGEN_FAULT, sequence=message.header.sequence + 1
         )
-        fault = seal_letter(header, KeygenFault("keygen-lost", ()), seat.identity)
+        fault = seal_message(header, KeygenFault("keygen-lost", ()), seat.identity)
         return [envelope, Envelope("node1", "coord", fault.letter, fault.signature, 100)]
 
     world.hook = hook

@@ -12,9 +12,9 @@ from worlds.world import TestIdentity
 
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Now
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
-from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 from cluster.records.freezes import FreezeHeard
 from cluster.records.journal import read
@@ -62,18 +62,20 @@ def says(view: SigningView, world: PolicedWorld, decision: Decision, name: str =
 
 def word(
     world: PolicedWorld, name: str, said: FreezeSaid, wallet: Wallet, *, life_ms: int = FREEZE_LIFE_MS
-) -> SignedLetter:
+) -> SignedMessage:
     """A freeze as this party would sign it."""
-    mouth = Mouth(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
     coordinator = world.seats["coord"].identity.public
     expires_at_ms = world.now.wall_ms + life_ms
-    return mouth.say(Kind.FREEZE, coordinator, said, wallet_id=wallet.wallet_id, expires_at_ms=expires_at_ms)
+    return message_signer.send(
+        Kind.FREEZE, coordinator, said, wallet_id=wallet.wallet_id, expires_at_ms=expires_at_ms
+    )
 
 
-def relay(evil: EvilCoordinator, node: str, signed: SignedLetter) -> FreezeReceipt | None:
+def relay(evil: EvilCoordinator, node: str, signed: SignedMessage) -> FreezeReceipt | None:
     """What a node answers when the coordinator hands it this freeze."""
     said = evil.tell(node, Kind.FREEZE_RELAY, FreezeRelay(int(Kind.FREEZE), signed))
-    return next((letter.body for letter in said if isinstance(letter.body, FreezeReceipt)), None)
+    return next((message.body for message in said if isinstance(message.body, FreezeReceipt)), None)
 
 
 # It stops everything, at once.
@@ -372,21 +374,25 @@ def test_a_receipt_is_its_nodes_alone() -> None:
     world.run(lambda: view.answered)
     view.receipts.clear()
     evil = EvilCoordinator(world)
-    mouth = Mouth(world.seats["client"].identity, world.roster.cluster_id, b"evil" * 4)
+    message_signer = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, b"evil" * 4)
     lie = FreezeReceipt(view.said.freeze_id, world.seats["eva"].identity.public, "frozen", HOUR_MS)
     expires_at_ms = world.now.wall_ms + 60_000
-    signed = mouth.say(
-        Kind.FREEZE_RECEIPT, evil.mouth.public, lie, wallet_id=wallet.wallet_id, expires_at_ms=expires_at_ms
+    signed = message_signer.send(
+        Kind.FREEZE_RECEIPT,
+        evil.message_signer.public,
+        lie,
+        wallet_id=wallet.wallet_id,
+        expires_at_ms=expires_at_ms,
     )
     person = world.person("eva")
-    letter = evil.mouth.say(
+    message = evil.message_signer.send(
         Kind.FREEZE_RELAY,
         world.seats["eva"].identity.public,
         FreezeRelay(int(Kind.FREEZE_RECEIPT), signed),
         wallet_id=wallet.wallet_id,
         expires_at_ms=expires_at_ms,
     )
-    person.receive(evil.mouth.public, letter.letter, letter.signature, world.now, world.entropy())
+    person.receive(evil.message_signer.public, message.letter, message.signature, world.now, world.entropy())
     assert not view.receipts
     assert "not a member's" in person.trouble
 

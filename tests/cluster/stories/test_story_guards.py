@@ -12,7 +12,7 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity, World
 
 from cluster.devices.client_views import KeygenView
-from cluster.messages.codec import Mouth, encode, open_letter, seal_letter
+from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
 from cluster.messages.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
 from cluster.node.owner_commands import Answer
 from cluster.node.vault import Vault
@@ -49,9 +49,9 @@ def test_one_bad_consent_does_not_undo_the_others() -> None:
 
     def hook(envelope: Envelope) -> Iterable[Envelope]:
         if envelope.sender == "node1" and envelope.kind is Kind.KEYGEN_CONSENT:
-            letter = open_letter(envelope.letter, envelope.signature, liar.public)
-            header = msgspec.structs.replace(letter.header, expires_at_ms=world.now.wall_ms + 1_000)
-            signed = seal_letter(header, letter.body, liar)
+            message = open_message(envelope.letter, envelope.signature, liar.public)
+            header = msgspec.structs.replace(message.header, expires_at_ms=world.now.wall_ms + 1_000)
+            signed = seal_message(header, message.body, liar)
             return [Envelope("node1", "coord", signed.letter, signed.signature)]
         return [envelope]
 
@@ -77,11 +77,11 @@ def test_another_client_is_not_told_of_a_request() -> None:
     open_view = world.request(wallet, payment(wallet, label="open"), life_ms=60_000)
     world.stop("node1")
     world.stop("node2")
-    mouth = Mouth(OTHER, world.roster.cluster_id, bytes(16))
+    message_signer = MessageSigner(OTHER, world.roster.cluster_id, bytes(16))
     coord = world.seats["coord"].identity.public
 
     def asked(request_id: bytes) -> Status:
-        signed = mouth.say(
+        signed = message_signer.send(
             Kind.STATUS_QUERY,
             coord,
             StatusQuery("state"),
@@ -92,7 +92,7 @@ def test_another_client_is_not_told_of_a_request() -> None:
         step = world.coordinator.receive(
             OTHER.public, signed.letter, signed.signature, world.now, world.entropy()
         )
-        told = [open_letter(o.letter, o.signature, coord) for o in step.say if o.addressee == OTHER.public]
+        told = [open_message(o.letter, o.signature, coord) for o in step.send if o.addressee == OTHER.public]
         assert isinstance(told[-1].body, Status)
         return told[-1].body
 
@@ -110,7 +110,7 @@ def test_a_status_does_not_undo_a_finished_wallet() -> None:
     ((subject, view),) = world.client.keygen.items()
     evil = EvilCoordinator(world)
     node = world.seats["node0"].identity.public
-    signed = evil.mouth.say(
+    signed = evil.message_signer.send(
         Kind.STATUS,
         world.seats["client"].identity.public,
         Status("failed", ("keygen-expired",), (NodeStatus(node, "declined", None),)),

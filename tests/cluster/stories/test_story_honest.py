@@ -13,7 +13,7 @@ from worlds.world import ScriptedJudge, World
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.owner_commands import Answer, CopyShown, NothingToAnswer
-from cluster.records.journal import FinalKept, read
+from cluster.records.journal import FinalRecord, read
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 
@@ -89,7 +89,7 @@ def test_many_inputs_and_both_signatures_are_of_one_transaction() -> None:
     view = world.request(wallet, payment(wallet, coins=12, amount_sats=1_000_000))
     assert world.run(lambda: done(view))
     finals = [read(r) for seat in world.seats.values() for r in seat.disk if r.kind == "final"]
-    transactions = {entry.transaction for entry in finals if isinstance(entry, FinalKept)}
+    transactions = {entry.transaction for entry in finals if isinstance(entry, FinalRecord)}
     assert view.final is not None
     assert transactions == {view.final.tx}
 

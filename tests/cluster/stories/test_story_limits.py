@@ -14,11 +14,11 @@ from worlds.world import ScriptedJudge, World
 from assent.cli.output import foreign
 from cluster.coordinator import plans as makings
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
-from cluster.messages.codec import Mouth, encode
+from cluster.messages.codec import MessageSigner, encode
 from cluster.messages.kinds import Decision, Hello, Kind
 from cluster.node import plans, tickets
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import RequestKept
+from cluster.records.journal import RequestRecord
 from cluster.records.log import Record
 from cluster.requests import request_store as requests
 from cluster.requests.bad_request import BadRequest
@@ -254,8 +254,10 @@ def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout()
     hello = Hello(1, SCHEMES, world.roster_digest, 0, bytes(32), 0, ())
     before = len(coord.said)
     for i in range(200):
-        mouth = Mouth(seat.identity, world.roster.cluster_id, i.to_bytes(16, "big"))
-        signed = mouth.say(Kind.HELLO, coord.identity.public, hello, expires_at_ms=world.now.wall_ms + 1)
+        message_signer = MessageSigner(seat.identity, world.roster.cluster_id, i.to_bytes(16, "big"))
+        signed = message_signer.send(
+            Kind.HELLO, coord.identity.public, hello, expires_at_ms=world.now.wall_ms + 1
+        )
         world.deliver(Envelope("node0", "coord", signed.letter, signed.signature))
     assert len(coord.said) - before <= 200 + 40
 
@@ -312,7 +314,7 @@ def test_a_record_that_was_altered_is_named() -> None:
                 world.restart(name)
         world.seats[name].disk = whole
         world.restart(name)
-    assert RequestKept.__doc__
+    assert RequestRecord.__doc__
 
 
 def test_a_condition_that_became_stricter_is_said_with_the_refusal() -> None:
@@ -325,7 +327,7 @@ def test_a_condition_that_became_stricter_is_said_with_the_refusal() -> None:
     entries = tuple(evil.entry(name, view.request) for name in ("node0", "node1"))
     strict.need_nodes = 3
     answers = evil.order("node0", entries, wallet.wallet_id, view.subject.request_id)
-    assert [letter.header.kind for letter in answers][:2] == [Kind.GONE, Kind.VERDICT]
+    assert [message.header.kind for message in answers][:2] == [Kind.GONE, Kind.VERDICT]
     assert not signed_by(world, "node0")
     world.restart("coord")
     assert world.run(lambda: view.final is not None)

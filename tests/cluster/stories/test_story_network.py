@@ -10,7 +10,7 @@ from worlds.spends import payment
 from worlds.wire import Hook, rough
 from worlds.world import World
 
-from cluster.records.journal import ComplaintKept, FinalKept, read
+from cluster.records.journal import ComplaintRecord, FinalRecord, read
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ def weather(kind: str, seed: int) -> Hook:
 
 def convicted(world: World) -> list[str]:
     entries = (read(record) for seat in world.seats.values() for record in seat.disk)
-    return [e.code for e in entries if isinstance(e, ComplaintKept) and e.evidence]
+    return [e.code for e in entries if isinstance(e, ComplaintRecord) and e.evidence]
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -50,7 +50,7 @@ def test_three_of_five_in_dreadful_weather(seed: int) -> None:
     view = world.request(wallet, payment(wallet))
     assert world.run(lambda: view.final is not None, ms=5 * MINUTE), view.state
     finals = [read(r) for seat in world.seats.values() for r in seat.disk if r.kind == "final"]
-    assert len({entry.request_id for entry in finals if isinstance(entry, FinalKept)}) == 1
+    assert len({entry.request_id for entry in finals if isinstance(entry, FinalRecord)}) == 1
     assert not convicted(world)
 
 

@@ -7,9 +7,9 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.rescuing import HOUR_MS, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 
-from cluster.audit.messages import Letters
-from cluster.messages.codec import Mouth
-from cluster.messages.kinds import Kind, NonceRequest, Propose, Request, SignedLetter, StatusQuery, Verdict
+from cluster.audit.messages import Messages
+from cluster.messages.codec import MessageSigner
+from cluster.messages.kinds import Kind, NonceRequest, Propose, Request, SignedMessage, StatusQuery, Verdict
 from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 
@@ -58,12 +58,12 @@ def test_without_the_owners_yes_nothing_leaves() -> None:
 # It can do nothing else.
 
 
-def word(world: RescueWorld, wallet: Wallet, psbt: bytes, asker: str) -> SignedLetter:
+def word(world: RescueWorld, wallet: Wallet, psbt: bytes, asker: str) -> SignedMessage:
     """A request as this party would sign it."""
     identity = world.seats[asker].identity
     body = Request(psbt, "not a rescue", world.entropy())
     subject = describe(wallet, body, identity.public)
-    return Mouth(identity, world.roster.cluster_id, b"evil" * 4).say(
+    return MessageSigner(identity, world.roster.cluster_id, b"evil" * 4).send(
         Kind.REQUEST, identity.public, body, wallet_id=wallet.wallet_id, request_id=subject.request_id,
         expires_at_ms=world.now.wall_ms + HOUR_MS,
     )  # fmt: skip
@@ -107,7 +107,7 @@ def test_a_node_asks_even_a_real_coordinator_for_rescues_only() -> None:
     world, wallet = lost()
     evil = EvilCoordinator(world)
     rescue = word(world, wallet, sweep(wallet, RESCUE), "node2")
-    assert [letter.header.kind for letter in evil.propose("node1", rescue)] == [Kind.VERDICT]
+    assert [message.header.kind for message in evil.propose("node1", rescue)] == [Kind.VERDICT]
     [refused] = evil.propose("node1", word(world, wallet, payment(wallet, script=STRANGER), "node2"))
     assert isinstance(refused.body, Verdict)
     assert refused.body.codes == ("request-stranger",)
@@ -115,13 +115,13 @@ def test_a_node_asks_even_a_real_coordinator_for_rescues_only() -> None:
 
 def test_whoever_gathers_with_a_nodes_words_convicts_no_chain_of_that_node() -> None:
     world, wallet = lost()
-    rescue, letters = gathered(world, wallet), Letters(world.roster)
+    rescue, messages = gathered(world, wallet), Messages(world.roster)
     assert rescue.state == "open"
     for out in rescue.said:
-        letters.take(SignedLetter(out.letter, out.signature), "node1's transcript")
-    (life,) = {hello.letter.header.boot_id for hello in letters.of(Kind.HELLO)}
-    stated = {head.letter.header.boot_id for head in letters.heads}  # by the heartbeats that it carried
-    assert life not in stated | {boot_id for _, boot_id in letters.boot_letters}
+        messages.take(SignedMessage(out.letter, out.signature), "node1's transcript")
+    (life,) = {hello.letter.header.boot_id for hello in messages.of(Kind.HELLO)}
+    stated = {head.letter.header.boot_id for head in messages.heads}  # by the heartbeats that it carried
+    assert life not in stated | {boot_id for _, boot_id in messages.boot_messages}
 
 
 def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:
@@ -133,11 +133,11 @@ def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:
         ("client", Kind.REQUEST, Request(payment(wallet), "", bytes(32))),
         ("client", Kind.STATUS_QUERY, StatusQuery("state")),
     ):
-        mouth = Mouth(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
-        signed = mouth.say(kind, rescue.public, body, expires_at_ms=world.now.wall_ms + 60_000)
+        message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
+        signed = message_signer.send(kind, rescue.public, body, expires_at_ms=world.now.wall_ms + 60_000)
         step = rescue.machine.receive(
-            mouth.public, signed.letter, signed.signature, world.now, world.entropy()
+            message_signer.public, signed.letter, signed.signature, world.now, world.entropy()
         )
-        assert not step.say
-        assert rescue.machine.complaints.counts[mouth.public, "rescue-only"] >= 1
+        assert not step.send
+        assert rescue.machine.complaints.counts[message_signer.public, "rescue-only"] >= 1
     assert len(rescue.machine.signing.jobs.whole) == 1

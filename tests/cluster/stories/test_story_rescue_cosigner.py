@@ -11,7 +11,7 @@ from worlds.world import World
 
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import SignedLetter
+from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import joined_in, with_parts
@@ -60,8 +60,8 @@ def test_without_a_client_nodes_alone_still_rescue_a_wallet_with_a_cosigner(
     assert rescue.state == "cosigning"
     job = rescue.machine.job
     assert job is not None
-    view = SigningView(Asked(rescue.subject, SignedLetter(b"", b""), 0))
-    view.hear_parts(job.parts)
+    view = SigningView(Asked(rescue.subject, SignedMessage(b"", b""), 0))
+    view.receive_parts(job.parts)
     # The file goes out with everybody's part, and comes back to whoever has kept nothing.
     file, route = with_parts(rescue.subject, view.parts), wallet.routes[""]
     assert joined_in(wallet, rescue.subject.spend, route, file) is None

@@ -8,7 +8,7 @@ from worlds.spends import RESCUE, STRANGER, payment
 
 from cluster.devices.person import Person
 from cluster.devices.person_book import PersonBook
-from cluster.messages.codec import Mouth
+from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Kind, PersonRelay, PersonSays
 from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.subject import Subject
@@ -41,7 +41,7 @@ def device(rescue: Rescue, name: str) -> Person:
         boot_id=world.entropy()[:16], coordinators=(rescue.public,), book=PersonBook.of(seat.disk),
         read_texts=profile_of_texts,
     )  # fmt: skip
-    rescue.hear(name, seat.machine.start(world.now, world.entropy()))
+    rescue.receive(name, seat.machine.start(world.now, world.entropy()))
     return seat.machine
 
 
@@ -49,21 +49,21 @@ def test_a_person_says_yes_where_the_rescue_is_gathered() -> None:
     world, _, rescue = asked()
     ann = device(rescue, "ann")
     assert ann.views[rescue.subject.request_id].subject.spend == rescue.subject.spend
-    rescue.hear("ann", ann.says(rescue.subject.request_id, True, world.now, world.entropy()))
+    rescue.receive("ann", ann.says(rescue.subject.request_id, True, world.now, world.entropy()))
     for _ in range(3):
         rescue.greet("node0", "node1")
     assert rescue.state == "final"
-    rescue.hear("ann", ann.tick(world.now, world.entropy()))
+    rescue.receive("ann", ann.tick(world.now, world.entropy()))
     assert ann.views[rescue.subject.request_id].heard_by_enough
 
 
 def test_nobody_elses_yes_rescues_anything() -> None:
     world, _, rescue = asked()
     eve = device(rescue, "eve")
-    rescue.hear("eve", eve.says(rescue.subject.request_id, True, world.now, world.entropy()))
+    rescue.receive("eve", eve.says(rescue.subject.request_id, True, world.now, world.entropy()))
     for _ in range(3):
         rescue.greet("node0", "node1")
-    rescue.hear("eve", eve.tick(world.now, world.entropy()))
+    rescue.receive("eve", eve.tick(world.now, world.entropy()))
     assert len(eve.views[rescue.subject.request_id].kept_by()) == 2, (
         "they heard it, and it counts for nothing"
     )
@@ -74,11 +74,11 @@ def test_nobody_elses_yes_rescues_anything() -> None:
 def yes_of(world: RescueWorld, who: str, subject: Subject, **other: bytes) -> PersonRelay:
     """Somebody's signed yes, to this request or to another."""
     ids = {"wallet_id": subject.wallet.wallet_id, "request_id": subject.request_id, **other}
-    mouth = Mouth(world.seats[who].identity, world.roster.cluster_id, world.entropy()[:16])
+    message_signer = MessageSigner(world.seats[who].identity, world.roster.cluster_id, world.entropy()[:16])
     said = PersonSays(other.get("spend_id", subject.spend_id), True, world.now.wall_ms)
     ids.pop("spend_id", None)
     to, until_ms = world.seats["node0"].identity.public, world.now.wall_ms + HOUR_MS
-    return PersonRelay(mouth.say(Kind.PERSON_SAYS, to, said, expires_at_ms=until_ms, **ids))
+    return PersonRelay(message_signer.send(Kind.PERSON_SAYS, to, said, expires_at_ms=until_ms, **ids))
 
 
 def test_whoever_gathers_brings_no_other_word_than_a_yes_to_this_rescue() -> None:

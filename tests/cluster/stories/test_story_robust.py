@@ -32,10 +32,10 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Decision, Kind, SignedLetter
+from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer
 from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 
@@ -72,9 +72,9 @@ def prepared(scheme: str) -> Prepared:
     return Prepared()
 
 
-def complaints(world: World) -> list[ComplaintKept]:
+def complaints(world: World) -> list[ComplaintRecord]:
     entries = (read(record) for record in world.seats["coord"].disk)
-    return [entry for entry in entries if isinstance(entry, ComplaintKept)]
+    return [entry for entry in entries if isinstance(entry, ComplaintRecord)]
 
 
 def play(prepared: Prepared, t: int, n: int, deeds: dict[str, Misdeed]) -> tuple[World, SigningView, Bad]:
@@ -260,11 +260,11 @@ def test_honest_nodes_that_each_doubt_two_others_are_found(
 ) -> None:
     """Two nodes approve, and sign whatever they are ordered, but no other signs with them."""
     world, wallet = prepared.world(3, 5)
-    letter = SignedLetter(b"", bytes(64))
+    message = SignedMessage(b"", bytes(64))
     for name, i in product(world.node_names, doubted):
         peer = world.seats[f"node{i}"].identity.public
         if name != f"node{i}":
-            doubt = PeerDoubted(world.now.wall_ms, peer, "peer-two-lives", 0, letter, letter)
+            doubt = PeerDoubted(world.now.wall_ms, peer, "peer-two-lives", 0, message, message)
             world.node(name).beats.peers[peer].doubt = doubt
     bad = Bad(world, {})
     world.hook = bad

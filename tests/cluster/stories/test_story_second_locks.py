@@ -8,7 +8,7 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import World
 
-from cluster.messages.codec import BadLetter, encode, open_letter, seal_letter
+from cluster.messages.codec import BadMessage, encode, open_message, seal_message
 from cluster.messages.kinds import (
     Body,
     KeygenConsent,
@@ -17,7 +17,7 @@ from cluster.messages.kinds import (
     Nonces,
     Order,
     OrderEntry,
-    SignedLetter,
+    SignedMessage,
     Verdict,
 )
 from cluster.node.orders import _signers
@@ -39,15 +39,15 @@ def test_an_approval_of_another_spend_is_none_even_under_the_right_request() -> 
     view = world.request(wallet, payment(wallet))
     entry = evil.entry("node1", view.request)
     seat = world.seats["node1"]
-    letter = open_letter(entry.verdict.letter, entry.verdict.signature, seat.identity.public)
-    assert isinstance(letter.body, Verdict)
+    message = open_message(entry.verdict.letter, entry.verdict.signature, seat.identity.public)
+    assert isinstance(message.body, Verdict)
     charter, request_id, now_ms = wallet.charter, view.subject.request_id, world.now.wall_ms
-    approval = read_approval(entry, charter, request_id, letter.body.spend_id, 1, now_ms)
+    approval = read_approval(entry, charter, request_id, message.body.spend_id, 1, now_ms)
     assert approval.identity == seat.identity.public
-    with pytest.raises(BadLetter, match="approval-missing"):
+    with pytest.raises(BadMessage, match="approval-missing"):
         read_approval(entry, charter, request_id, bytes(32), 1, now_ms)
     assert [signer.participant for signer in _signers(view.subject, (approval,), Order((entry,)))] == [1]
-    with pytest.raises(BadLetter, match="neither approved nor committed"):
+    with pytest.raises(BadMessage, match="neither approved nor committed"):
         _signers(view.subject, (approval,), Order((entry,), (0,)))
 
 
@@ -64,16 +64,16 @@ def test_an_order_with_this_nodes_older_nonces_costs_it_nothing() -> None:
     newer = evil.fresh("node0", *ids)
     theirs = OrderEntry(theirs.verdict, evil.fresh("node1", *ids))
     seat = world.seats["node0"]
-    stale = open_letter(old.nonces.letter, old.nonces.signature, seat.identity.public)
+    stale = open_message(old.nonces.letter, old.nonces.signature, seat.identity.public)
     assert isinstance(stale.body, Nonces)
     # The same old nonces under a letter that has not expired, as a node that forgot would sign it.
     again = Nonces(stale.body.pubnonces, world.now.wall_ms + 60_000)
-    revived = seal_letter(stale.header, again, seat.identity)
+    revived = seal_message(stale.header, again, seat.identity)
     answers = evil.order("node0", (OrderEntry(old.verdict, revived), theirs), *ids)
-    assert [letter.header.kind for letter in answers] == [Kind.GONE]
+    assert [message.header.kind for message in answers] == [Kind.GONE]
     assert not signed_by(world, "node0")
     answers = evil.order("node0", (OrderEntry(old.verdict, newer), theirs), *ids)
-    assert [letter.header.kind for letter in answers] == [Kind.PARTIAL_SIGNATURES]
+    assert [message.header.kind for message in answers] == [Kind.PARTIAL_SIGNATURES]
 
 
 def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None:
@@ -84,11 +84,11 @@ def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None
     evil, identity = EvilCoordinator(world), world.seats["node1"].identity
     consents = [evil.consent(name, charter, view.request) for name in world.node_names]
     assert consent_fault(tuple(consents), charter, subject, now_ms) is None
-    letter = open_letter(consents[1].letter, consents[1].signature, identity.public)
+    message = open_message(consents[1].letter, consents[1].signature, identity.public)
     ids = {"wallet_id": charter.wallet_id, "request_id": subject, "session_id": b"\x01" * 32}
 
-    def but(body: Body | None = None, **header: object) -> SignedLetter:
-        return seal_letter(replace(letter.header, **header), body or letter.body, identity)
+    def but(body: Body | None = None, **header: object) -> SignedMessage:
+        return seal_message(replace(message.header, **header), body or message.body, identity)
 
     for wrong, text in (
         (consents[0], "is not from that member"),
@@ -97,7 +97,7 @@ def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None
         (but(KeygenConsent(bytes(32))), "for another charter"),
         (but(request_id=bytes(32)), "for another charter"),
         (but(expires_at_ms=now_ms - 1), "has expired"),
-        (SignedLetter(consents[1].letter, consents[0].signature), "letter-signature"),
+        (SignedMessage(consents[1].letter, consents[0].signature), "letter-signature"),
     ):
         given = (consents[0], wrong, consents[2])
         assert text in str(consent_fault(given, charter, subject, now_ms))
@@ -118,7 +118,7 @@ def test_a_node_that_restarted_starts_no_keygen_under_its_old_consent() -> None:
     world.restart("node0")
     for name, kind in (("node0", Kind.KEYGEN_CONSENT), ("node1", Kind.KEYGEN_MESSAGE1)):
         answers = evil.tell(name, Kind.KEYGEN_START, start, session_id=b"\x01" * 32, **ids)
-        assert [letter.header.kind for letter in answers] == [kind]
+        assert [message.header.kind for message in answers] == [kind]
 
 
 def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(

@@ -17,8 +17,8 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.judge.judgement import Judgement, Words
 from cluster.machine.step import Now
-from cluster.messages.codec import Letter, open_inner
-from cluster.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedLetter, Verdict
+from cluster.messages.codec import Message, open_inner
+from cluster.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedMessage, Verdict
 from cluster.node.owner_commands import Answer
 from cluster.node.vault import nonces_of
 from cluster.requests.subject import Subject
@@ -61,7 +61,7 @@ class Parted:
         self.view = self.world.request(self.wallet, payment(self.wallet), life_ms=self.life_ms)
         assert self.world.run(lambda: len(self.held) == 2)
         self.late = self.held[0].addressee
-        self.letter = SignedLetter(self.held[0].letter, self.held[0].signature)
+        self.letter = SignedMessage(self.held[0].letter, self.held[0].signature)
         opened = open_inner(self.letter, Kind.ORDER)
         assert isinstance(opened.body, Order)
         self.order, self.ids = opened.body, opened.header
@@ -79,19 +79,19 @@ class Parted:
     def has_its_nonces(self) -> bool:
         """Whether the late node could still sign with its nonces in the order."""
         seat = self.world.seats[self.late]
-        letters = (open_inner(entry.nonces, Kind.NONCES) for entry in self.order.entries)
-        mine = next(letter.body for letter in letters if letter.header.sender == seat.identity.public)
+        messages = (open_inner(entry.nonces, Kind.NONCES) for entry in self.order.entries)
+        mine = next(message.body for message in messages if message.header.sender == seat.identity.public)
         assert isinstance(mine, Nonces)
         assert seat.vault is not None
         name = nonces_of(self.ids.request_id, self.ids.sender)
         batch = seat.vault._nonces.get((self.ids.wallet_id, name))
         return batch is not None and batch.pubnonces == mine.pubnonces
 
-    def letter_comes(self) -> list[Letter]:
+    def message_comes(self) -> list[Message]:
         """The very letter, late; what the node answers."""
         return self.evil.hand_over(self.late, self.letter)
 
-    def order_comes_anew(self) -> list[Letter]:
+    def order_comes_anew(self) -> list[Message]:
         """The same order in a new letter, as an attacker would send it; what the node answers."""
         ids = {"wallet_id": self.ids.wallet_id, "request_id": self.ids.request_id}
         return self.evil.tell(self.late, Kind.ORDER, self.order, **ids)
@@ -159,14 +159,14 @@ MEANWHILE: tuple[tuple[Callable[[Parted], None], int], ...] = (
 """What happens before the network heals, and how long the request lives."""
 
 
-def is_no(letter: Letter) -> bool:
+def is_no(message: Message) -> bool:
     """Whether a letter says only that this order, or this request, is none any more."""
-    refuses = isinstance(letter.body, Verdict) and letter.body.decision is Decision.REFUSE
-    return refuses or isinstance(letter.body, Gone) or letter.header.kind is Kind.HELD_FINAL
+    refuses = isinstance(message.body, Verdict) and message.body.decision is Decision.REFUSE
+    return refuses or isinstance(message.body, Gone) or message.header.kind is Kind.HELD_FINAL
 
 
-@pytest.mark.parametrize("comes", [Parted.letter_comes, Parted.order_comes_anew])
-def test_an_order_that_is_only_late_is_obeyed(comes: Callable[[Parted], list[Letter]]) -> None:
+@pytest.mark.parametrize("comes", [Parted.message_comes, Parted.order_comes_anew])
+def test_an_order_that_is_only_late_is_obeyed(comes: Callable[[Parted], list[Message]]) -> None:
     """So each refusal below is for what happened meanwhile."""
     scene = Parted()
     scene.world.run(ms=10_000)
@@ -181,7 +181,7 @@ def test_a_stale_order_is_not_obeyed(meanwhile: Callable[[Parted], None], life_m
     meanwhile(scene)
     if meanwhile not in {policy_refuses_from_now_on, policy_is_another}:  # these are noticed at the order
         assert not scene.has_its_nonces()
-    answers = scene.letter_comes() + scene.order_comes_anew()
+    answers = scene.message_comes() + scene.order_comes_anew()
     assert not signed_by(scene.world, scene.late)
     if (
         meanwhile is policy_is_another

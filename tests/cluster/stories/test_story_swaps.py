@@ -11,8 +11,8 @@ from worlds.world import Crash, ScriptedJudge
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Kind, Propose
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import RosterKept, note
-from cluster.records.swaps import SwapKept
+from cluster.records.journal import RosterRecord, note
+from cluster.records.swaps import SwapRecord
 from cluster.storage.store import Store
 from taproot import OutPoint, WalletPath
 from taproot.build import build_refund
@@ -151,7 +151,7 @@ def test_a_coordinator_that_swaps_proofs_between_requests_gets_nothing():
     for node in world.roster.nodes:
         world.send(
             "coord",
-            turn.tell(
+            turn.send(
                 Kind.PROPOSE,
                 node.identity,
                 Propose(forged),
@@ -197,7 +197,7 @@ def test_a_refund_beyond_the_budget_asks_the_owners_and_the_audit_agrees(tmp_pat
     assert world.run(lambda: back.final)
     for name in (*world.node_names, "coord"):
         store = Store.create(tmp_path / f"{name}.sqlite3")
-        store.append([note(RosterKept(0, encode(world.roster))), *world.seats[name].disk])
+        store.append([note(RosterRecord(0, encode(world.roster))), *world.seats[name].disk])
         store.close()
     _, rules, said = audited(datadirs(tmp_path), capsys)
     assert rules["N4"] == "holds", said  # the other rules want transcripts, and chains as they were
@@ -206,7 +206,7 @@ def test_a_refund_beyond_the_budget_asks_the_owners_and_the_audit_agrees(tmp_pat
 def test_nodes_give_their_swaps_page_by_page():
     world = Swapping()
     many = [bytes([number]) for number in range(70)]
-    world.seats["node0"].disk += [note(SwapKept(0, one * 32, one), world.wallet.wallet_id) for one in many]
+    world.seats["node0"].disk += [note(SwapRecord(0, one * 32, one), world.wallet.wallet_id) for one in many]
     world.again("node0")
     world.stop("node1")
     world.hook = lambda one: [one, one]

@@ -10,7 +10,7 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Kind, Order, Verdict
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -147,6 +147,6 @@ def test_an_evil_coordinator_makes_no_quorum_of_three_in_a_tree_of_two(tree: typ
         evil.tell("node0", Kind.ORDER, order, wallet_id=wallet.wallet_id, request_id=view.subject.request_id)
     assert who_signed(world) == set()
     complaints = [read(record) for record in world.seats["node0"].disk]
-    assert {c.code for c in complaints if isinstance(c, ComplaintKept)} == {"order-signers"}
+    assert {c.code for c in complaints if isinstance(c, ComplaintRecord)} == {"order-signers"}
     answered = evil.order("node0", tuple(entries[:2]), wallet.wallet_id, view.subject.request_id)
-    assert [letter.header.kind for letter in answered] == [Kind.PARTIAL_SIGNATURES]
+    assert [message.header.kind for message in answered] == [Kind.PARTIAL_SIGNATURES]

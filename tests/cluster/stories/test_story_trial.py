@@ -10,7 +10,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.devices.trial import Trial
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.messages.codec import open_letter
+from cluster.messages.codec import open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.node.trials import TRIAL_BUSY
 from cluster.requests.subject import read_once
@@ -80,7 +80,7 @@ def test_a_coordinator_carries_no_more_than_nodes_answer(monkeypatch: pytest.Mon
     monkeypatch.setattr(jobs, "quota", type(jobs.quota)(failed=2))
     assert all(trying().said for _ in range(2))
     assert not trying().said
-    relays = [open_letter(o.letter, o.signature, coord.identity.public).header.kind for o in coord.said]
+    relays = [open_message(o.letter, o.signature, coord.identity.public).header.kind for o in coord.said]
     assert relays.count(Kind.TRIAL_RELAY) == 2 * (3 + 3), "to three nodes, and their answers"
 
 

@@ -13,8 +13,8 @@ from worlds.socks import Proxy, proxy
 
 from cluster.transport import CoordinatorEndpoint, NodeEndpoint, listening_at
 from cluster.transport.connector import LinkState
-from cluster.transport.pairing import MeetingDoor, MeetingLine
-from cluster.transport.profile import TOR, is_onion, prepare_dialling
+from cluster.transport.pairing import PairingConnection, PairingListener
+from cluster.transport.profile import TOR, is_onion, prepare_connecting
 
 SERVER, HOME = bytes([1]) * 32, bytes([2]) * 32
 NAME = f"{'a2' * 28}.onion"
@@ -76,7 +76,7 @@ def test_it_goes_on_trying_until_the_service_is_there(
     until(node.connected)
 
 
-def test_what_is_no_onion_service_is_dialled_directly(
+def test_what_is_no_onion_service_is_connected_directly(
     stack: ExitStack, coordinator: CoordinatorEndpoint
 ) -> None:
     by = stack.enter_context(proxy({}))
@@ -87,19 +87,19 @@ def test_what_is_no_onion_service_is_dialled_directly(
 def test_devices_meet_at_an_onion_service(stack: ExitStack) -> None:
     with proxy({}) as unused:  # for a port that is free
         port = int(unused.where.rpartition(":")[2])
-    door = stack.enter_context(MeetingDoor(f"tcp://127.0.0.1:{port}", SERVER, ONION))
+    gateway = stack.enter_context(PairingListener(f"tcp://127.0.0.1:{port}", SERVER, ONION))
     by = stack.enter_context(proxy({NAME: port}))
-    line = stack.enter_context(MeetingLine(ONION, public_of(SERVER), HOME, by.where))
+    line = stack.enter_context(PairingConnection(ONION, public_of(SERVER), HOME, by.where))
     answered: list[bytes] = []
 
-    def hear(message: bytes) -> bytes:
+    def receive(message: bytes) -> bytes:
         return message[::-1]
 
     from threading import Thread
 
     asking = Thread(target=lambda: answered.append(line.ask(b"abc", 5)))
     asking.start()
-    until(lambda: door.answer(hear, 50) or answered)
+    until(lambda: gateway.answer(receive, 50) or answered)
     asking.join()
     assert answered == [b"cba"]
 
@@ -117,7 +117,7 @@ def test_which_names_are_onion_services(endpoint: str, found: bool) -> None:
 
 def test_without_a_setting_it_is_tor_itself_and_behind_it_only_this_machine() -> None:
     with zmq.Context() as context, context.socket(zmq.DEALER) as socket:  # it dials nobody
-        prepare_dialling(socket, ONION)
+        prepare_connecting(socket, ONION)
         assert socket.getsockopt_string(zmq.SOCKS_PROXY).rstrip("\0") == TOR
         assert socket.getsockopt(zmq.HANDSHAKE_IVL) > 3_000
     assert listening_at(ONION) == "tcp://127.0.0.1:7711"

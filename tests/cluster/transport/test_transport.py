@@ -24,7 +24,7 @@ from cluster.transport import (
     Oversize,
     check_endpoint,
     check_libzmq,
-    dialer,
+    connector,
     listener,
     profile,
 )
@@ -152,7 +152,7 @@ def test_unknown_key_is_refused(net: Net) -> None:
 
 
 def test_a_refused_node_comes_back_once_it_is_allowed(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dialer, "REFUSED_BACKOFF_S", (0.02, 0.02))
+    monkeypatch.setattr(connector, "REFUSED_BACKOFF_S", (0.02, 0.02))
     coordinator = net.coordinator()
     stranger = net.node(coordinator.address, STRANGER)
     until(lambda: stranger.state is LinkState.REFUSED)
@@ -307,16 +307,16 @@ def test_oversize_is_refused_before_it_leaves(net: Net) -> None:
     assert take(coordinator)[0].letter == largest
     assert coordinator.send(public_of(HOME), largest, SIGNATURE)
     assert take(node)[0].letter == largest
-    for letter, signature in (
+    for message, signature in (
         (largest + b"x", SIGNATURE),
         (b"", SIGNATURE),
         (b"x", b""),
         (b"x", SIGNATURE * 2),
     ):
         with pytest.raises(Oversize):
-            node.send(letter, signature)
+            node.send(message, signature)
         with pytest.raises(Oversize):
-            coordinator.send(public_of(HOME), letter, signature)
+            coordinator.send(public_of(HOME), message, signature)
     assert node.connected()
 
 
@@ -330,7 +330,7 @@ def test_an_oversize_frame_ends_only_that_connection(net: Net) -> None:
 
 
 def test_a_node_that_libzmq_gave_up_is_rebuilt(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dialer, "STUCK_AFTER_S", 0.05)
+    monkeypatch.setattr(connector, "STUCK_AFTER_S", 0.05)
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
@@ -393,15 +393,15 @@ def test_who_is_put_off_comes_back_by_itself(net: Net) -> None:
     assert [frame.letter for frame in take(coordinator)] == [b"again"]
 
 
-def test_only_so_many_strangers_stand_at_the_door(net: Net) -> None:
+def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     coordinator, node = net.pair()
     until(lambda: node.send(b"hello", SIGNATURE))
     take(coordinator)
-    assert coordinator._door.unknown == 0  # whoever was heard is no stranger
+    assert coordinator._gateway.unknown == 0  # whoever was heard is no stranger
     host, port = coordinator.address.removeprefix("tcp://").split(":")
     knocking = [socket.create_connection((host, int(port))) for _ in range(MOST_UNKNOWN + 40)]
-    until(lambda: coordinator._door.turned_away >= 40)
-    assert coordinator._door.unknown <= MOST_UNKNOWN
+    until(lambda: coordinator._gateway.turned_away >= 40)
+    assert coordinator._gateway.unknown <= MOST_UNKNOWN
     knocking[0].settimeout(5)
     assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first has had its greeting, and its end
     assert node.send(b"still here", SIGNATURE)
@@ -410,10 +410,10 @@ def test_only_so_many_strangers_stand_at_the_door(net: Net) -> None:
     until(phone.connected)
     for stranger in knocking:
         stranger.close()
-    until(lambda: coordinator._door.unknown <= 1)
+    until(lambda: coordinator._gateway.unknown <= 1)
 
 
-def test_the_crowd_at_the_door_is_thinned_where_it_is_thickest() -> None:
+def test_the_crowd_at_the_gateway_is_thinned_where_it_is_thickest() -> None:
     waiting = Waiting()
     waiting.add(1, "honest")
     for number in range(2, MOST_UNKNOWN + 1):
@@ -428,7 +428,7 @@ def test_the_crowd_at_the_door_is_thinned_where_it_is_thickest() -> None:
     assert len(waiting) == MOST_UNKNOWN - 1
 
 
-def test_buckets_count_letters_and_bytes() -> None:
+def test_buckets_count_messages_and_bytes() -> None:
     buckets = PeerBuckets(Allowance(1, 2, 10, 100), 0)
     assert [buckets.admit(1, 0) for _ in range(3)] == [True, True, False]
     assert buckets.admit(98, 1)
@@ -622,7 +622,7 @@ def test_listening_takes_numbers_only_and_says_what_is_in_use(net: Net) -> None:
         net.coordinator(first.address)
 
 
-def test_who_is_dialled_by_a_name_listens_at_every_address() -> None:
+def test_who_is_connected_by_a_name_listens_at_every_address() -> None:
     places = {"relay.example": "0.0.0.0", "relay": "0.0.0.0", "localhost": "127.0.0.1"}
     places |= {address: address for address in ("192.0.2.7", "127.0.0.1", "[2001:db8::1]")}
     for host, address in places.items():

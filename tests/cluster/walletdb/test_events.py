@@ -10,7 +10,7 @@ import pytest
 from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.events import Events
 from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
@@ -26,14 +26,14 @@ OWN, CHANGE, OTHER = (
 
 
 @pytest.fixture
-def book(tmp_path: Path) -> Iterator[Book]:
-    made = Book(tmp_path / "coins.sqlite3", WALLET)
+def book(tmp_path: Path) -> Iterator[WalletDb]:
+    made = WalletDb(tmp_path / "coins.sqlite3", WALLET)
     yield made
     made.close()
 
 
 def look(
-    book: Book, chain: PaperChain, after: int = 0, depth: int = 1
+    book: WalletDb, chain: PaperChain, after: int = 0, depth: int = 1
 ) -> list[tuple[int, dict[str, object]]]:
     tip = follow(book, chain, (0, 0), 0, lambda done, of: None)
     events = Events(book, depth)
@@ -45,7 +45,7 @@ def kinds(found: list[tuple[int, dict[str, object]]]) -> list[tuple[object, obje
     return [(facts["event"], facts.get("sats")) for _, facts in found]
 
 
-def test_deposits_payments_and_what_is_undone(book: Book) -> None:
+def test_deposits_payments_and_what_is_undone(book: WalletDb) -> None:
     chain = PaperChain()
     came = chain.tx([OutPoint(b"\x01" * 32, 0)], [(OTHER, 7), (OWN, 5_000)])
     chain.mine([came])
@@ -62,7 +62,7 @@ def test_deposits_payments_and_what_is_undone(book: Book) -> None:
     assert kinds(look(book, chain, last)) == [("undone", None), ("sent", 1_100)]
 
 
-def test_each_depth_has_its_own_list(book: Book) -> None:
+def test_each_depth_has_its_own_list(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([OutPoint(b"\x01" * 32, 0)], [(OWN, 5_000)])])
     chain.mine([])
@@ -72,7 +72,7 @@ def test_each_depth_has_its_own_list(book: Book) -> None:
     assert len(look(book, chain, depth=3)) == 1
 
 
-def test_nothing_is_gathered_while_blocks_are_read_again(book: Book) -> None:
+def test_nothing_is_gathered_while_blocks_are_read_again(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([OutPoint(b"\x01" * 32, 0)], [(OWN, 5_000)])])
     first = look(book, chain)
@@ -86,7 +86,7 @@ def test_nothing_is_gathered_while_blocks_are_read_again(book: Book) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30))
-def test_all_lines_together_are_the_balance(book: Book, seed: int) -> None:
+def test_all_lines_together_are_the_balance(book: WalletDb, seed: int) -> None:
     """Random histories with reorganisations, read in pieces by a shop that restarts."""
     draw, chain = random.Random(seed), PaperChain(seed + 1_000)
     cursor, held, seen = 0, 0, dict[object, int]()

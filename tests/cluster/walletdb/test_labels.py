@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from coincurve import PublicKey
 
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
 from taproot import Network, PublicWallet
 
@@ -19,7 +19,7 @@ COIN = f"{'ab' * 32}:0"
 
 @pytest.fixture
 def labels(tmp_path: Path) -> Iterator[Labels]:
-    book = Book(tmp_path / "coins.sqlite3", WALLET)
+    book = WalletDb(tmp_path / "coins.sqlite3", WALLET)
     yield Labels(book)
     book.close()
 

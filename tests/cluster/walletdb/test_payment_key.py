@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from cluster.errors import StateError
 from cluster.roster.roster import NAME
-from cluster.walletdb.payment_key import Intention, Purpose
+from cluster.walletdb.payment_key import PaymentKey, Purpose
 from taproot import Payment
 
 KEYWORDS = st.sampled_from(["all", "leaf", "-", "0", *(purpose.value for purpose in Purpose)])
@@ -23,8 +23,8 @@ PAYMENTS = st.lists(
 @given(PAYMENTS, st.booleans(), VALID_NAMES | TYPED_NAMES)
 @example([Payment(b"\x51", 30_000)], False, "allison")
 def test_a_payment_is_read_back_whatever_its_leaf_is_called(payments, everything, leaf):
-    meant = Intention.to_pay(payments, everything=everything, leaf=leaf)
-    parsed = Intention.parse(str(meant))
+    meant = PaymentKey.to_pay(payments, everything=everything, leaf=leaf)
+    parsed = PaymentKey.parse(str(meant))
     assert parsed == meant
     assert (parsed.purpose, parsed.leaf) == (Purpose.PAY, leaf)
     assert parsed.sweeps == (everything and len(payments) == 1)
@@ -32,27 +32,27 @@ def test_a_payment_is_read_back_whatever_its_leaf_is_called(payments, everything
 
 @given(st.sampled_from([Purpose.BUMP, Purpose.CANCEL]), VALID_NAMES | TYPED_NAMES)
 def test_a_replacement_is_read_back_whatever_its_leaf_is_called(purpose, leaf):
-    parsed = Intention.parse(str(Intention(purpose, ("ab" * 32,), leaf)))
+    parsed = PaymentKey.parse(str(PaymentKey(purpose, ("ab" * 32,), leaf)))
     assert (parsed.purpose, parsed.leaf, parsed.sweeps) == (purpose, leaf, False)
 
 
 @pytest.mark.parametrize(
     ("stored", "meant"),
     [
-        ("pay 51:5 52:7", Intention.to_pay([Payment(b"\x52", 7), Payment(b"\x51", 5)])),
-        ("pay 51:all leaf:heir", Intention.to_pay([Payment(b"\x51", 0)], everything=True, leaf="heir")),
-        ("pay", Intention.to_pay([])),
-        ("pay leaf:all", Intention.to_pay([], leaf="all")),
-        ("invoice abcd", Intention(Purpose.INVOICE, ("abcd",))),
-        ("bump abcd", Intention(Purpose.BUMP, ("abcd",))),
-        ("cancel abcd leaf:heir", Intention(Purpose.CANCEL, ("abcd",), "heir")),
-        ("consolidate", Intention(Purpose.CONSOLIDATE)),
+        ("pay 51:5 52:7", PaymentKey.to_pay([Payment(b"\x52", 7), Payment(b"\x51", 5)])),
+        ("pay 51:all leaf:heir", PaymentKey.to_pay([Payment(b"\x51", 0)], everything=True, leaf="heir")),
+        ("pay", PaymentKey.to_pay([])),
+        ("pay leaf:all", PaymentKey.to_pay([], leaf="all")),
+        ("invoice abcd", PaymentKey(Purpose.INVOICE, ("abcd",))),
+        ("bump abcd", PaymentKey(Purpose.BUMP, ("abcd",))),
+        ("cancel abcd leaf:heir", PaymentKey(Purpose.CANCEL, ("abcd",), "heir")),
+        ("consolidate", PaymentKey(Purpose.CONSOLIDATE)),
     ],
 )
 def test_the_stored_text_is_that_of_release_2(stored, meant):
-    assert (Intention.parse(stored), str(meant)) == (meant, stored)
+    assert (PaymentKey.parse(stored), str(meant)) == (meant, stored)
 
 
 def test_an_unknown_kind_is_not_guessed_at():
     with pytest.raises(StateError):
-        Intention.parse("splice abcd")
+        PaymentKey.parse("splice abcd")

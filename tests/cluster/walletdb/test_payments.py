@@ -8,7 +8,7 @@ import pytest
 from coincurve import PublicKey
 
 from cluster.errors import StateError
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.payments import Payments
 from taproot import Network, OutPoint, PublicWallet
 
@@ -16,7 +16,7 @@ WALLET = PublicWallet.of_key(Network.REGTEST, PublicKey.from_secret(b"\x07" * 32
 
 
 def test_of_two_commands_at_once_one_pays(tmp_path: Path) -> None:
-    books = [Book(tmp_path / "coins.sqlite3", WALLET) for _ in range(2)]
+    books = [WalletDb(tmp_path / "coins.sqlite3", WALLET) for _ in range(2)]
     first, second = map(Payments, books)
     assert first.open("pay bob") is second.open("pay bob") is None
     begun = first.begin("pay bob", b"psbt", b"\x01" * 32, [OutPoint(b"\x02" * 32, 0)])

@@ -11,7 +11,7 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from chain.source import ChainFault, Seen
-from cluster.walletdb.database import Book
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
 
@@ -23,13 +23,13 @@ HISTORIES = int(os.environ.get("ASSENT_HISTORIES", "15"))
 
 
 @pytest.fixture
-def book(tmp_path: Path) -> Iterator[Book]:
-    made = Book(tmp_path / "coins.sqlite3", WALLET)
+def book(tmp_path: Path) -> Iterator[WalletDb]:
+    made = WalletDb(tmp_path / "coins.sqlite3", WALLET)
     yield made
     made.close()
 
 
-def read(book: Book, chain: PaperChain) -> None:
+def read(book: WalletDb, chain: PaperChain) -> None:
     follow(book, chain, (0, 0), 0, lambda done, of: None)
 
 
@@ -57,7 +57,7 @@ class Recount:
         }
 
 
-def a_history(book: Book, seed: int) -> int:
+def a_history(book: WalletDb, seed: int) -> int:
     """Receive, spend, wait, replace and reorganise at random; the book is compared after each block."""
     chain = PaperChain(seed)
     draw, waiting, compared = chain.draw, list[Seen](), 0
@@ -94,13 +94,13 @@ def a_history(book: Book, seed: int) -> int:
 def test_random_histories_equal_a_recount(tmp_path: Path) -> None:
     compared = 0
     for seed in range(HISTORIES):
-        book = Book(tmp_path / f"{seed}.sqlite3", WALLET)
+        book = WalletDb(tmp_path / f"{seed}.sqlite3", WALLET)
         compared += a_history(book, seed)
         book.close()
     assert compared > 50 * HISTORIES
 
 
-def test_a_coin_lets_further_addresses_be_looked_for_in_the_same_blocks(book: Book) -> None:
+def test_a_coin_lets_further_addresses_be_looked_for_in_the_same_blocks(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([], [(own(0, 8), 800)]), chain.tx([], [(own(0, 4), 400)])])
     read(book, chain)
@@ -108,7 +108,7 @@ def test_a_coin_lets_further_addresses_be_looked_for_in_the_same_blocks(book: Bo
     assert book.next_place(0) == 9
 
 
-def test_a_replaced_payment_and_what_hangs_on_it_are_gone(book: Book) -> None:
+def test_a_replaced_payment_and_what_hangs_on_it_are_gone(book: WalletDb) -> None:
     chain = PaperChain()
     got = chain.tx([], [(own(0, 0), 1_000)])
     chain.mine([got])
@@ -128,7 +128,7 @@ def test_a_replaced_payment_and_what_hangs_on_it_are_gone(book: Book) -> None:
     assert [one.coin.amount_sats for one in book.coins()] == [450]
 
 
-def test_mined_coins_ripen_and_vanish_with_their_block(book: Book) -> None:
+def test_mined_coins_ripen_and_vanish_with_their_block(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([], [(own(0, 0), 50)], minted=True)])
     read(book, chain)
@@ -146,7 +146,7 @@ def test_mined_coins_ripen_and_vanish_with_their_block(book: Book) -> None:
     assert book.history() == []
 
 
-def test_a_reorganisation_while_blocks_are_read_hides_nothing(book: Book) -> None:
+def test_a_reorganisation_while_blocks_are_read_hides_nothing(book: WalletDb) -> None:
     class Racing(PaperChain):
         def blocks(self, *asked):
             yield from list(super().blocks(*asked))
@@ -161,7 +161,7 @@ def test_a_reorganisation_while_blocks_are_read_hides_nothing(book: Book) -> Non
     assert [one.height for one in book.coins()] == [1]
 
 
-def test_a_slower_command_takes_back_no_block_that_a_quicker_one_has_read(book: Book) -> None:
+def test_a_slower_command_takes_back_no_block_that_a_quicker_one_has_read(book: WalletDb) -> None:
     class Overtaken(PaperChain):
         def follow(self):
             tip = super().follow()
@@ -176,7 +176,7 @@ def test_a_slower_command_takes_back_no_block_that_a_quicker_one_has_read(book: 
     assert [one.height for one in book.coins()] == [2]
 
 
-def test_a_half_read_chain_shows_no_confirmations_that_are_none(book: Book) -> None:
+def test_a_half_read_chain_shows_no_confirmations_that_are_none(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([])
     chain.mine([chain.tx([OutPoint(bytes(32), 0)], [(own(0, 0), 50)])])
@@ -194,7 +194,7 @@ def test_a_half_read_chain_shows_no_confirmations_that_are_none(book: Book) -> N
     assert book.totals() == (0, 50)
 
 
-def test_a_reorganisation_deeper_than_what_is_remembered_reads_all_anew(book: Book) -> None:
+def test_a_reorganisation_deeper_than_what_is_remembered_reads_all_anew(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([], [(own(0, 0), 50)])])
     for _ in range(2_100):
@@ -208,7 +208,7 @@ def test_a_reorganisation_deeper_than_what_is_remembered_reads_all_anew(book: Bo
     assert [one.height for one in book.coins()] == [1]
 
 
-def test_addresses_that_somebody_used_are_looked_for_in_old_blocks(book: Book) -> None:
+def test_addresses_that_somebody_used_are_looked_for_in_old_blocks(book: WalletDb) -> None:
     chain = PaperChain()
     chain.mine([chain.tx([], [(own(0, 50), 500)])])
     read(book, chain)
@@ -217,7 +217,7 @@ def test_addresses_that_somebody_used_are_looked_for_in_old_blocks(book: Book) -
     assert [one.coin.amount_sats for one in book.coins()] == [500]
 
 
-def test_change_of_a_coin_that_a_reorganisation_took_back_waits_too(book: Book) -> None:
+def test_change_of_a_coin_that_a_reorganisation_took_back_waits_too(book: WalletDb) -> None:
     chain = PaperChain()
     got = chain.tx([OutPoint(bytes(32), 0)], [(own(0, 0), 900)])
     chain.mine([got])

@@ -8,7 +8,7 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.messages.kinds import Kind, Nonces
-from cluster.records.journal import ComplaintKept, read
+from cluster.records.journal import ComplaintRecord, read
 from cluster.wallets.charter import Charter, CharterMember
 from cluster.wallets.frost import FROST
 from curve import tagged_hash
@@ -73,22 +73,22 @@ def test_nonces_that_are_no_points_convict_their_maker_and_stop_nobody() -> None
     world = World(2, 3)
     wallet = world.make_wallet()
     evil = world.seats["node0"]
-    mouth = world.node("node0")._mouth
-    say = mouth.say
+    message_signer = world.node("node0")._message_signer
+    send = message_signer.send
 
     def lie(kind: Kind, addressee: bytes, body: object, **about: object) -> object:
         if isinstance(body, Nonces):
             body = Nonces((b"\x05" * 66,) * len(body.pubnonces), body.expires_at_ms)
-        return say(kind, addressee, body, **about)  # type: ignore[arg-type]
+        return send(kind, addressee, body, **about)  # type: ignore[arg-type]
 
-    mouth.say = lie  # type: ignore[assignment, method-assign]
+    message_signer.send = lie  # type: ignore[assignment, method-assign]
     world.stop("node2")
     view = world.request(wallet, payment(wallet, label="coin"))
     world.run(lambda: False, ms=5_000)
     world.restart("node2")
     assert world.run(lambda: view.final is not None, ms=30_000)
     complaints = [read(record) for record in world.seats["coord"].disk if record.kind == "complaint"]
-    named = [(c.about, c.code) for c in complaints if isinstance(c, ComplaintKept)]
+    named = [(c.about, c.code) for c in complaints if isinstance(c, ComplaintRecord)]
     assert named == [(evil.identity.public, "nonces-invalid")]
     signed = [
         record for name in world.node_names for record in world.seats[name].disk if record.kind == "signed"

@@ -129,7 +129,7 @@ def test_a_senseless_charter_is_refused(
 @pytest.mark.parametrize(
     ("origin", "fits"), [("", True), ("/48h/1h/0h/2h", False), ("/2147483647h" * 16, False)]
 )
-def test_no_charter_is_agreed_to_whose_recovery_data_no_letter_holds(origin: str, fits: bool) -> None:
+def test_no_charter_is_agreed_to_whose_recovery_data_no_message_holds(origin: str, fits: bool) -> None:
     """55 quorums of nine: with long key origins the certificate could not be read, or not even be sent."""
     outsiders = []
     for i in range(8):

@@ -18,7 +18,7 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import KeygenFault, KeygenPropose, Kind
 from cluster.node.owner_commands import Answer
 from cluster.node.recovering import records_again
-from cluster.records.journal import WalletKept, read
+from cluster.records.journal import WalletRecord, read
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import RosterError, digest
 from cluster.wallets.backup import Backup, backup_of, every_wallet, in_order, qr_parts, read_backup
@@ -114,7 +114,7 @@ def recovered(chain: Chain, *backups: Backup) -> list[Wallet]:
     records = records_again(
         read_again, _Keys(chain.world, "node0"), chain.world.roster.nodes[0], at_ms=0, random=os.urandom
     )
-    kept = [entry.charter for entry in map(read, records) if isinstance(entry, WalletKept)]
+    kept = [entry.charter for entry in map(read, records) if isinstance(entry, WalletRecord)]
     by_charter = {encode(wallet.charter): wallet for wallet in chain.wallets}
     return [by_charter[charter] for charter in kept]
 

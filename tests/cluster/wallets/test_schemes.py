@@ -247,7 +247,7 @@ def test_whoever_computed_another_descriptor_is_named_on_both_sides(monkeypatch:
             assert trouble.value.culprits == culprits
 
 
-def test_the_recovery_data_of_a_musig2_wallet_is_its_descriptor_to_the_letter(
+def test_the_recovery_data_of_a_musig2_wallet_is_its_descriptor_to_the_message(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Whoever keeps a copy keeps what was agreed to, though each could compute it anew."""

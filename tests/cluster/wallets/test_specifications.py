@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.messages.codec import BadLetter, encode
+from cluster.messages.codec import BadMessage, encode
 from cluster.roster.roster import digest
 from cluster.wallets import scheme_table
 from cluster.wallets.backup import backup_of, qr_parts, read_backup
@@ -62,7 +62,7 @@ def test_new_wallets_are_made_by_the_new_specification_only(
     view = world.propose(old)
     assert world.run(lambda: view.state == "rejected")
     for name in world.node_names:
-        with pytest.raises(BadLetter, match=f"this program makes wallets by frost {NEXT}"):
+        with pytest.raises(BadMessage, match=f"this program makes wallets by frost {NEXT}"):
             world.node(name).keygen._plans.consider(encode(old), world.now.wall_ms)
     new = replace(old, spec=NEXT)
     monkeypatch.setattr(world, "charter", lambda index, name: new)

@@ -312,9 +312,9 @@ def test_a_recipient_paid_a_few_times_and_often(times: int) -> None:
         )
         assert book.usage(number, Scope.initiator(more.initiator)) == Usage(15, 1, 10, 1)
         assert book.usage(number).recipients == 1
-    desk = replace(paying(200, times, 200, (1, 5)), initiator="desk")
-    assert book.usage_with(desk, times - 1, Scope.initiator("desk")).recipients == 1
-    assert book.usage_with(desk, 0, Scope.initiator("desk")).recipients == 1
+    handler = replace(paying(200, times, 200, (1, 5)), initiator="desk")
+    assert book.usage_with(handler, times - 1, Scope.initiator("desk")).recipients == 1
+    assert book.usage_with(handler, 0, Scope.initiator("desk")).recipients == 1
 
 
 def test_first_of_an_intent() -> None:

@@ -304,11 +304,11 @@ class TestFallingThrough:
         assert compare(plain(bumps + most), without).direction is LOOSER
 
     def test_a_tripwire_that_no_longer_tells_is_looser_though_its_spends_are_refused(self) -> None:
-        trip = one("trip", "pays_any: STRANGER", "refuse", "    notify: true\n")
+        round_trip = one("trip", "pays_any: STRANGER", "refuse", "    notify: true\n")
         friends = one("friends", "pays_only: friends", "approve")
-        assert compare(plain(trip + friends), plain(friends)).direction is LOOSER
-        freezes = trip.replace("refuse", "freeze")
-        assert compare(plain(trip + friends), plain(freezes + friends)).direction is TIGHTER
+        assert compare(plain(round_trip + friends), plain(friends)).direction is LOOSER
+        freezes = round_trip.replace("refuse", "freeze")
+        assert compare(plain(round_trip + friends), plain(freezes + friends)).direction is TIGHTER
 
     def test_what_tells_of_spends_that_pass_may_let_fewer_pass(self) -> None:
         old = plain(one("t", "pays_only: friends, sent_up_to: 9_000sat", "approve", "    notify: true\n"))

@@ -78,9 +78,9 @@ def test_limits_per_initiator_and_recipient_are_shown_for_those_known() -> None:
     made = profile(
         "{window: 24h, count: 5, per: initiator}, {window: 24h, sum: 1_000_000sat, per: recipient}", SPENT
     )
-    client, desk, friends = stands(made)
+    client, handler, friends = stands(made)
     assert (client.whose, client.used) == ("asked for by client", 2)
-    assert (desk.whose, desk.used) == ("asked for by desk", 0)
+    assert (handler.whose, handler.used) == ("asked for by desk", 0)
     assert friends.whose.startswith("to friends 5120")
     assert friends.used == 150_000
 

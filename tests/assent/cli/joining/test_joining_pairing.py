@@ -18,18 +18,18 @@ from assent._device.joining.device import Device
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
 from assent.cli.call import Call
 from assent.cli.joining.join import _agreed, _seated
-from assent.cli.joining.pairing import OFTEN, Meeting
+from assent.cli.joining.pairing import OFTEN, Pairing
 from assent.cli.output import Output
 from assent.cli.setup import kdf_cost
 from cluster.errors import Refused
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
-from cluster.joining.participant import MeetingOver
+from cluster.joining.participant import PairingOver
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
-from cluster.transport.pairing import MeetingDoor
+from cluster.transport.pairing import PairingListener
 
 CALL = Call(Output(as_json=False), None, None)
 
@@ -37,18 +37,18 @@ CALL = Call(Output(as_json=False), None, None)
 class Line:
     """A line to a table, which hears and says whatever a test wants."""
 
-    def __init__(self, hear):
-        self.hear = hear
+    def __init__(self, receive):
+        self.receive = receive
 
     def ask(self, message, patience_s):
-        return self.hear(message)
+        return self.receive(message)
 
 
 @pytest.fixture
 def phone(tmp_path: Path) -> Device:
-    place = DataDir(tmp_path / "phone", "regtest")
-    place.create()
-    device = Device(place, "node", "phone", Seed(os.urandom(32)), b"a passphrase", kdf_cost(19))
+    datadir = DataDir(tmp_path / "phone", "regtest")
+    datadir.create()
+    device = Device(datadir, "node", "phone", Seed(os.urandom(32)), b"a passphrase", kdf_cost(19))
     device.make()
     return device
 
@@ -60,19 +60,19 @@ def test_each_opening_is_counted_however_early_the_plan_comes(phone, capsys):
     for tried in range(1, OFTEN + 2):
         home = seat(invitation, "home")
         at = table(invitation, home, nodes=2)
-        at.hear(home.say(), 0)
+        at.receive(home.send(), 0)
 
         def silent(message, at=at):
-            answer = at.hear(message, 0)
+            answer = at.receive(message, 0)
             if any(one.opening for one in at._sitting.values()):
                 raise KeyboardInterrupt  # nothing comes any more, and the owner gives up
             return answer
 
-        meeting = Meeting.of(CALL, phone, Line(silent), progress)
-        meeting.sit()
+        pairing = Pairing.of(CALL, phone, Line(silent), progress)
+        pairing.sit()
         with pytest.raises(KeyboardInterrupt):
-            meeting.agree()
-        progress = kept(phone.place, "node", Progress)
+            pairing.agree()
+        progress = kept(phone.datadir, "node", Progress)
         assert progress.unanswered == tried
     assert "somebody may be trying until the words fit" in capsys.readouterr().err
 
@@ -84,7 +84,7 @@ def agreed(phone: Device) -> Progress:
     at = table(invitation, home, nodes=2)
     for _ in range(3):
         for one in (home, own):
-            one.hear(at.hear(one.say(), 0))
+            one.receive(at.receive(one.send(), 0))
     return Progress(PROGRESS_VERSION, str(invitation), agreed=own.agree())
 
 
@@ -95,19 +95,19 @@ def over(message: bytes) -> bytes:
 def test_a_yes_to_what_is_over_does_not_stand_in_the_way(phone):
     """The first device began anew meanwhile, and says: the same command again."""
     progress = agreed(phone)
-    with pytest.raises(MeetingOver):
-        Meeting.of(CALL, phone, Line(over), progress).sit()
-    progress = kept(phone.place, "node", Progress)
+    with pytest.raises(PairingOver):
+        Pairing.of(CALL, phone, Line(over), progress).sit()
+    progress = kept(phone.datadir, "node", Progress)
     assert progress.agreed is None
-    assert Meeting.of(CALL, phone, Line(over), progress).seat.opening, "it can sit down as a new one"
+    assert Pairing.of(CALL, phone, Line(over), progress).seat.opening, "it can sit down as a new one"
 
 
 def test_no_table_ends_what_stands_on_the_disk(phone):
     progress = replace(agreed(phone), accepted=True)
-    meeting = Meeting.of(CALL, phone, Line(over), progress)
+    pairing = Pairing.of(CALL, phone, Line(over), progress)
     with pytest.raises(Refused):
-        meeting.agree()
-    assert meeting.progress == progress
+        pairing.agree()
+    assert pairing.progress == progress
 
 
 def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch):
@@ -116,28 +116,28 @@ def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch)
     progress, port = agreed(phone), free_port()
     corrected = Invitation(f"127.0.0.1:{port}", Invitation.read(progress.invitation).secret)
     progress = replace(progress, accepted=True, invitation=str(corrected))
-    with MeetingDoor(corrected.endpoint, corrected.line_key.secret):
+    with PairingListener(corrected.endpoint, corrected.line_key.secret):
         _agreed(CALL, phone, progress)
-    assert read_config(phone.place).coordinators == {"home-coordinator": corrected.endpoint}
+    assert read_config(phone.datadir).coordinators == {"home-coordinator": corrected.endpoint}
 
 
 @pytest.mark.parametrize("is_half_renamed", [False, True])
-def test_a_name_that_was_taken_meanwhile_costs_no_sheet(phone, monkeypatch, is_half_renamed):
+def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, monkeypatch, is_half_renamed):
     """Two owners join at once, and both take the name that is proposed."""
     invitation, identity = fresh_invitation(), phone.part().identity
     home = seat(invitation, "home")
     at = table(invitation, home)
     for one in (home, seat(invitation, "phone")):
-        at.hear(one.say(), 0)
+        at.receive(one.send(), 0)
     if is_half_renamed:
         phone.name = "offline"
         phone.settle(lambda config: dataclasses.replace(config, name="offline"))
     else:
         monkeypatch.setattr("sys.stdin", io.StringIO("home\n\n"))
-    line = Line(lambda message: at.hear(message, 0))
-    meeting = _seated(CALL, phone, line, Progress(PROGRESS_VERSION, str(invitation)))
-    assert meeting.seat.heard.names == ("home", "phone", "offline")
-    assert (read_config(phone.place).name, phone.part().identity) == ("offline", identity)
+    line = Line(lambda message: at.receive(message, 0))
+    pairing = _seated(CALL, phone, line, Progress(PROGRESS_VERSION, str(invitation)))
+    assert pairing.seat.heard.names == ("home", "phone", "offline")
+    assert (read_config(phone.datadir).name, phone.part().identity) == ("offline", identity)
 
 
 def test_no_table_renames_a_device_after_its_yes(phone):
@@ -155,16 +155,19 @@ def test_no_table_renames_a_device_after_its_yes(phone):
 )
 def test_status_counts_those_who_have_come(phone, others, says):
     invitation = Invitation(f"127.0.0.1:{free_port()}", os.urandom(16))
-    first, beside = seat(invitation, "phone", phone.me), phone.place_of("coordinator")
+    first, beside = seat(invitation, "phone", phone.me), phone.datadir_of("coordinator")
     at = table(invitation, first)
     for one in (first, *(seat(invitation, name) for name in others)):
-        at.hear(one.say(), 0)
+        at.receive(one.send(), 0)
     beside.create()
-    keep(phone.place, "node", Progress(PROGRESS_VERSION))
+    keep(phone.datadir, "node", Progress(PROGRESS_VERSION))
     invited = Invited(PROGRESS_VERSION, str(invitation), "", "solo", "savings", 2, 3, 0, 1, bytes(32))
     keep(beside, "coordinator", invited)
-    with MeetingDoor(invitation.endpoint, invitation.line_key.secret) as door, ThreadPoolExecutor() as pool:
-        status = pool.submit(awaited, phone.place)
+    with (
+        PairingListener(invitation.endpoint, invitation.line_key.secret) as gateway,
+        ThreadPoolExecutor() as pool,
+    ):
+        status = pool.submit(awaited, phone.datadir)
         while not status.done():
-            door.answer(lambda message: at.hear(message, 0), 20)
+            gateway.answer(lambda message: at.receive(message, 0), 20)
     assert says in status.result()[1]

@@ -12,8 +12,7 @@ from worlds.pairings import READY, fresh_invitation, meet, table, three
 from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep, kept
 from assent.cli.call import Call, PassphraseSource
 from assent.cli.commands import run
-from assent.cli.joining import commands, screen
-from assent.cli.joining import pairing as meeting
+from assent.cli.joining import commands, pairing, screen
 from assent.cli.output import Output
 from cluster.errors import PeerError, StateError, UsageError
 from cluster.joining.planning import ready_policy
@@ -111,14 +110,14 @@ def test_a_policy_of_somebody_elses_is_marked_line_by_line_and_asked_about(met, 
 
 def test_after_three_openings_without_words_it_warns(met, monkeypatch, tmp_path):
     """Who hides the words could try until they fit: each opening is counted before it leaves."""
-    place = DataDir(tmp_path, "regtest")
-    place.create()
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.create()
     shown = Screen(monkeypatch)
-    device = SimpleNamespace(place=place, role="node")
-    one = meeting.Meeting(shown, device, None, met[0], Progress(PROGRESS_VERSION, "x", True))
+    device = SimpleNamespace(datadir=datadir, role="node")
+    one = pairing.Pairing(shown, device, None, met[0], Progress(PROGRESS_VERSION, "x", True))
     for count in range(1, 4):
         one._about_to_open()
-        assert kept(place, "node", Progress).unanswered == count
+        assert kept(datadir, "node", Progress).unanswered == count
     assert not shown.lines
     one._about_to_open()
     assert "trying until the words fit" in shown.text
@@ -130,7 +129,7 @@ def test_a_line_that_is_down_costs_nothing(met, monkeypatch):
     def silent(message, patience_s):
         raise PeerError("nobody answers")
 
-    one = meeting.Meeting(shown, None, SimpleNamespace(ask=silent), met[0], Progress(PROGRESS_VERSION))
+    one = pairing.Pairing(shown, None, SimpleNamespace(ask=silent), met[0], Progress(PROGRESS_VERSION))
     one._exchange(), one._exchange()
     assert len(shown.lines) == 1
 
@@ -171,15 +170,15 @@ def test_where_somebody_lives_nothing_is_changed(tmp_path, capfd):
 
 
 def test_progress_of_another_version_or_damaged_is_named(tmp_path):
-    place = DataDir(tmp_path, "regtest")
-    place.create()
-    assert kept(place, "node", Progress) is None
-    keep(place, "node", Progress(PROGRESS_VERSION + 1))
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.create()
+    assert kept(datadir, "node", Progress) is None
+    keep(datadir, "node", Progress(PROGRESS_VERSION + 1))
     with pytest.raises(StateError, match="another version"):
-        kept(place, "node", Progress)
-    (place.path / "joining").write_bytes(os.urandom(9))
+        kept(datadir, "node", Progress)
+    (datadir.path / "joining").write_bytes(os.urandom(9))
     with pytest.raises(StateError, match="makes no sense"):
-        kept(place, "node", Progress)
+        kept(datadir, "node", Progress)
 
 
 @pytest.mark.parametrize("words", [["start"], ["join"], ["join", "127.0.0.1:1/x"]])
@@ -190,14 +189,14 @@ def test_without_a_terminal_nobody_could_compare(words, capfd):
 
 def test_where_only_the_seed_is_missing_nothing_is_made_anew(tmp_path):
     """Its owner would be given another sheet, and take the old one, which holds a share, for worthless."""
-    place = DataDir(tmp_path, "regtest")
-    place.create()
-    keep(place, "node", Progress(PROGRESS_VERSION, on_paper=True))
-    place.database.write_bytes(b"the records of a wallet")
+    datadir = DataDir(tmp_path, "regtest")
+    datadir.create()
+    keep(datadir, "node", Progress(PROGRESS_VERSION, on_paper=True))
+    datadir.database.write_bytes(b"the records of a wallet")
     secret = tmp_path / "secret"
     secret.write_text("hush")
     secret.chmod(0o600)
     call = Call(Output(as_json=False), tmp_path, None, PassphraseSource(secret))
     with pytest.raises(StateError, match="words are on paper"):
-        commands.device_here(call, place, "node", "phone", 19)
-    assert place.database.read_bytes() == b"the records of a wallet"
+        commands.device_here(call, datadir, "node", "phone", 19)
+    assert datadir.database.read_bytes() == b"the records of a wallet"
