@@ -56,7 +56,7 @@ def _ticket(visit: OfflineRun) -> Ticket:
     about = (one.body for one in visit.said if one.header.request_id == header.request_id)
     codes = [code for body in about if isinstance(body, Verdict) for code in body.codes]
     why = ", ".join(dict.fromkeys(codes)) or "it has expired, or is not the one that the bundle names"
-    raise Refused(f"this device does not take the request ({why}): see `assent pages the-safe`")
+    raise Refused(f"this device does not take the request ({why}): see `assent pages air-gapped-signer`")
 
 
 def _me(visit: OfflineRun, ticket: Ticket) -> int:

@@ -64,7 +64,7 @@ def test_supported_pythons_are_said_once_and_the_same() -> None:
 
 
 def test_the_application_is_not_meant_for_an_index() -> None:
-    # Its packages have plain names; see docs/design/the-house.md.
+    # Its packages have plain names; see docs/design/codebase.md.
     assert "Private :: Do Not Upload" in PROJECT["project"]["classifiers"]
 
 

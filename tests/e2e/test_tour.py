@@ -13,7 +13,7 @@ from taproot import read_spend
 
 pytestmark = pytest.mark.slow
 
-TUTORIAL = REPOSITORY / "docs" / "the-long-way.md"
+TUTORIAL = REPOSITORY / "docs" / "manual-setup.md"
 
 
 START = next(block for block in blocks(TUTORIAL) if "coordinator run" in block.text)
@@ -88,7 +88,7 @@ def away_and_back(tour: Tour) -> None:
 
 def test_the_long_way_is_inside(binaries: Path, tmp_path: Path) -> None:
     page = tmp_path / TUTORIAL.name
-    page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "the-long-way").stdout)
+    page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "manual-setup").stdout)
     followed = list(blocks(page))
     assert len(followed) > 20
     assert followed == list(blocks(TUTORIAL))

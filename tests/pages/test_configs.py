@@ -186,7 +186,7 @@ def test_the_worst_day_with_a_device_stolen(roles: tuple[str, ...], most: dict[t
 
 @pytest.mark.slow
 def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]) -> None:
-    text = (CONFIGS.parent / "docs" / "the-long-way.md").read_text(encoding="utf-8")
+    text = (CONFIGS.parent / "docs" / "manual-setup.md").read_text(encoding="utf-8")
     command, _, block = text.split("assent policy who-can ")[1].split("```")[:3]
     assert run(["policy", "who-can", *(str(CONFIGS / name) for name in command.split())]) == 0
     told = capsys.readouterr().out.splitlines()
