@@ -63,7 +63,7 @@ def requests(call: Call, *, everything: bool, gatherer: str) -> None:
             listed |= dict.fromkeys(entry.request_id for entry in here)
             unread |= person.unread
         _need_list(line)
-        store_shown(line.place, listed)
+        store_shown(line.datadir, listed)
         views = [person.views[one] for one in listed if one in person.views]
         unread = {one: unread[one] for one in listed if one in unread and one not in person.views}
         found = [(view, line.replaced_by(view.subject.spend)) for view in views]
@@ -212,8 +212,8 @@ def find_shown(
             look(found)
             view = seen.views.get(min(found))
             if view is not None:
-                check_prefix(line.place, wanted, min(found))
-                store_shown(line.place, found)
+                check_prefix(line.datadir, wanted, min(found))
+                store_shown(line.datadir, found)
                 return view, []
         codes |= {one: seen.unread.get(one, "no answer") for one in found}
     return None, list(codes.values())

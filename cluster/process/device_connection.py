@@ -205,7 +205,7 @@ class PersonConnection(_Line):
 
     def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
         """As a client's, or to the gatherer of a rescue alone; StateError when a record makes no sense."""
-        self._party, self.place = party, party.datadir
+        self._party, self.datadir = party, party.datadir
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(

@@ -91,7 +91,7 @@ class ChangingWorld(PolicedWorld):
         self.run(ms=100)
         return self.pending(name)
 
-    def send(self, name: str, change_id: bytes, yes: bool) -> None:
+    def decide(self, name: str, change_id: bytes, yes: bool) -> None:
         """An owner answers a change, and the letters arrive."""
         self.answer(name, Answer(change_id, yes))
         self.run(ms=100)

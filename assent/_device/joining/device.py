@@ -76,7 +76,7 @@ class Device:
     passphrase: bytes = field(repr=False)
     cost: KdfCost
 
-    def place_of(self, role: str) -> DataDir:
+    def datadir_of(self, role: str) -> DataDir:
         """Where a party lives: the node (or person) where it always did, the others below it."""
         return self.datadir.beside(role) if role in BESIDE else self.datadir
 
@@ -87,7 +87,7 @@ class Device:
     def make(self, role: str = "", *, listen: str = "", bind: str = "", roles: tuple[str, ...] = ()) -> None:
         """An ordinary data directory, as `assent init` makes it."""
         role = role or self.role
-        place, seed = self.place_of(role), self.seed_of(role)
+        place, seed = self.datadir_of(role), self.seed_of(role)
         name = name_beside(self.name, role) if role in BESIDE else self.name
         config = Config(role, name, place.network, bind=bind)
         if role == "node":
@@ -112,7 +112,7 @@ class Device:
         """StateError unless the party that lives there has the keys that this device gives it."""
         own = self.seed_of(role).keys(self.datadir.network).identity().public
         if self.part(role).identity != own:
-            raise StateError(f"{self.place_of(role).path}: another party lives here, and nothing was changed")
+            raise StateError(f"{self.datadir_of(role).path}: another party lives here, and nothing was changed")
 
     @property
     def me(self) -> Me:
@@ -120,11 +120,11 @@ class Device:
         return Me(self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity())
 
     def _file(self, role: str) -> bytes:
-        return read_file(public_file(self.place_of(role)))
+        return read_file(public_file(self.datadir_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
         """Change the config.yaml of the node (or person), and of other parties here."""
-        for place in (self.datadir, *map(self.place_of, roles)):
+        for place in (self.datadir, *map(self.datadir_of, roles)):
             write_private(place.config_file, write_config(change(read_config(place))))
 
     def moved(self, endpoint: str, read: Read, *roles: str) -> None:
@@ -135,7 +135,7 @@ class Device:
 
     def let_phones_in(self, gateway: GatewayConfig) -> None:
         """Write down where phones reach the coordinator, now at the table and later."""
-        place = self.place_of("coordinator")
+        place = self.datadir_of("coordinator")
         config = replace(read_config(place), door=gateway)
         write_private(place.config_file, write_config(config))
 
@@ -144,9 +144,9 @@ class Device:
 
         The node's own comes last: where it stands, all do.
         """
-        roles = [role for role in BESIDE if self.place_of(role).config_file.exists()]
+        roles = [role for role in BESIDE if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):
-            with opened(self.place_of(role), role) as party:
+            with opened(self.datadir_of(role), role) as party:
                 if party.roster is not None:
                     _check_same(party, read)
                     continue

@@ -40,7 +40,7 @@ def show_changes(call: Call) -> None:
             views |= seen.views
             unread |= seen.unread
         _need_list(line)
-        store_shown(line.place, views)
+        store_shown(line.datadir, views)
         found = [_facts(view, line, roster) for view in views.values()]
         unread = {one: code for one, code in unread.items() if one not in views}
     shown = [change_shown(change) for change in found]

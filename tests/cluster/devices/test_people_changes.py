@@ -175,7 +175,7 @@ def test_a_coordinator_that_starts_is_told_again_and_shows_it() -> None:
 def test_a_change_that_ended_is_shown_so_for_a_while() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
-    world.send("node0", pending.terms.id, False)
+    world.decide("node0", pending.terms.id, False)
     assert view_of(world, pending).state == "cancelled"
     world.advance(KEPT_MS + 1_000)
     world.restart("ann")
@@ -324,7 +324,7 @@ def test_an_announcement_of_another_cluster_is_not_read() -> None:
 def test_an_old_announcement_is_not_shown_after_the_change_ended() -> None:
     evil = Evil()
     old = evil.world.letter(evil.world.identity("node0"), Kind.POLICY_CHANGE, evil.true)
-    evil.world.send("node0", evil.pending.terms.id, False)
+    evil.world.decide("node0", evil.pending.terms.id, False)
     evil.world.advance(HOUR_MS)
     evil.look()
     evil.list((evil.true, "node0"))
@@ -337,7 +337,7 @@ def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
     """Within its quarter of an hour an announcement may be shown after the end; the node itself knows better."""
     evil = Evil()
     world = evil.world
-    world.send("node0", evil.pending.terms.id, False)
+    world.decide("node0", evil.pending.terms.id, False)
     evil.list((evil.true, "node0"))
     evil.carry("node0", Kind.POLICY_CHANGE, evil.true)
     world.perform(
@@ -361,7 +361,7 @@ def test_a_consent_is_good_for_one_change_only() -> None:
 
     world.hook = keep
     says(world, pending, True)
-    world.send("node0", pending.terms.id, False)
+    world.decide("node0", pending.terms.id, False)
     again = world.loosen(policy=WITH_PEOPLE)
     consent = SignedMessage(messages[0].letter, messages[0].signature)
     world.relay("node0", consent)

@@ -162,7 +162,7 @@ def test_a_clock_in_doubt_stops_the_cooldown_and_a_clock_set_back_shortens_nothi
 def test_a_restart_keeps_the_change_and_shortens_nothing() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     world.silence_clocks()
     world.stop("node0")
     world.advance(3 * DAY_MS)
@@ -210,7 +210,7 @@ def test_a_looser_profile_needs_the_consents_that_the_one_in_force_names() -> No
     [question] = [one for one in world.node("node1").questions(world.now) if one.subject == pending.terms.id]
     assert any("50_000sat" in line and "60_000sat" in line for line in question.lines)
     assert world.node("node2").questions(world.now) == ()
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     assert (world.limit(), codes(world)) == ("60_000sat", ["in-force"])
     assert world.node("node1").questions(world.now) == ()
 
@@ -219,9 +219,9 @@ def test_only_who_is_named_may_agree() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
     with pytest.raises(NothingToAnswer, match="role2 no say"):
-        world.send("node2", pending.terms.id, True)
+        world.decide("node2", pending.terms.id, True)
     with pytest.raises(NothingToAnswer, match="own change"):
-        world.send("node0", pending.terms.id, True)
+        world.decide("node0", pending.terms.id, True)
     for author in ("node2", "client", "coord"):
         world.relay("node0", world.consent(world.identity(author), pending.terms.id))
     assert pending.agreed == {world.identity("node0").public}
@@ -248,9 +248,9 @@ def test_a_consent_is_for_one_change_of_one_node_about_one_wallet() -> None:
     world = ChangingWorld(WITH_NODES)
     wallet = world.make_wallet()
     pending = world.loosen(policy=WITH_NODES)
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     [consent] = [one for one in world.kept("node0", ConsentRecord) if isinstance(one, ConsentRecord)]
-    world.send("node0", pending.terms.id, False)
+    world.decide("node0", pending.terms.id, False)
     world.propose_policy("node0", looser(WITH_NODES))
     world.propose_policy("node0", looser(WITH_NODES), wallet.wallet_id)
     world.propose_policy("node2", looser(WITH_NODES))
@@ -273,7 +273,7 @@ def test_a_repeated_consent_is_written_down_once() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
     for _ in range(3):
-        world.send("node1", pending.terms.id, True)
+        world.decide("node1", pending.terms.id, True)
     assert len(world.kept("node0", ConsentRecord)) == 1
 
 
@@ -284,8 +284,8 @@ def test_a_repeated_consent_is_written_down_once() -> None:
 def test_whoever_may_cancels_at_once_and_for_good(name: str) -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.send("node1", pending.terms.id, True)
-    world.send(name, pending.terms.id, False)
+    world.decide("node1", pending.terms.id, True)
+    world.decide(name, pending.terms.id, False)
     assert codes(world) == ["cancelled"]
     [ended] = world.kept("node0", ChangeEnded)
     assert isinstance(ended, ChangeEnded)
@@ -304,7 +304,7 @@ def test_nobody_else_cancels() -> None:
     pending = world.loosen()
     for name in ("node1", "node2"):
         with pytest.raises(NothingToAnswer, match="no say"):
-            world.send(name, pending.terms.id, False)
+            world.decide(name, pending.terms.id, False)
     for author in (world.identity("node1"), world.identity("ann")):
         world.hand_over("coord", author, world.consent(author, pending.terms.id, False))
     assert codes(world) == []
@@ -317,7 +317,7 @@ def test_nobody_else_cancels() -> None:
 def test_a_new_proposal_replaces_the_pending_one() -> None:
     world = ChangingWorld(WITH_NODES)
     first = world.loosen(policy=WITH_NODES)
-    world.send("node1", first.terms.id, True)
+    world.decide("node1", first.terms.id, True)
     world.wait(47 * HOUR_MS)
     world.propose_policy("node0", looser(WITH_NODES).replace("60_000sat", "70_000sat"))
     world.run(ms=100)
@@ -408,7 +408,7 @@ def test_the_rule_of_a_base_holds_for_its_overlay_too() -> None:
     standing = world.node("node0").policies.own.standing(world.pending(), world.now.wall_ms)
     assert (standing.rule.nodes, standing.rule.cooldown_ms) == (("role1",), 48 * HOUR_MS)
     assert standing.missing == ("the owner of role1",)
-    world.send("node1", world.pending().terms.id, True)
+    world.decide("node1", world.pending().terms.id, True)
     world.wait(48 * HOUR_MS)
     assert world.limit() == "30_000sat"
     world.restart("node0")

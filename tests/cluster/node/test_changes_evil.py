@@ -103,7 +103,7 @@ def test_announcements_that_are_dropped_block_a_change_that_needs_a_consent() ->
     assert (world.limit(), world.node("node1").policies.heard.heard) == ("50_000sat", {})
     world.hook = lambda envelope: [envelope]
     world.run(ms=ANNOUNCE_EVERY_MS + 1_000)
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     assert world.limit() == "60_000sat"
 
 
@@ -159,7 +159,7 @@ def test_an_old_announcement_is_not_heard_again() -> None:
         record for record in world.seats["node2"].disk if record.kind != "change-heard"
     ]
     world.restart("node2")
-    world.send("node0", world.pending().terms.id, False)
+    world.decide("node0", world.pending().terms.id, False)
     world.advance(HOUR_MS)
     carry(world, "node2", Kind.POLICY_CHANGE, entry.letter)
     assert world.node("node2").policies.heard.heard == {}
@@ -223,7 +223,7 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
 def test_a_yes_may_become_a_no_and_never_the_other_way() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     world.stop("coord")
     world.answer("node1", Answer(pending.terms.id, False))
     with pytest.raises(NothingToAnswer, match="cancelled"):

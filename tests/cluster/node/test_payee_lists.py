@@ -101,7 +101,7 @@ def test_one_payee_more_waits_and_the_others_hear_of_it_without_the_list(world: 
     assert any("other payees, in a file that is not here" in line for line in question.lines)
     world.restart("node0")
     world.wait(25 * HOUR_MS)
-    world.send("node1", pending.terms.id, True)
+    world.decide("node1", pending.terms.id, True)
     assert new in world.node("node0").policies.profiles.listed_since(NO_WALLET)
     propose(world, "node1", texts(STRANGER, new, *OTHERS))
     assert world.complaints("node1") == []

@@ -38,12 +38,12 @@ def used(party: Party) -> list[int]:
 
 def test_commands_write_in_turn_while_one_waits(place: DataDir) -> None:
     with opened(place, "client") as waiting:
-        waiting.store(UsedRecord(1, 1, 0))
+        waiting.append_records(UsedRecord(1, 1, 0))
         waiting.leave()
         waiting.leave()
         with opened(place, "client") as other:
-            other.store(UsedRecord(2, 2, 0))
-        waiting.store(UsedRecord(3, 3, 0))
+            other.append_records(UsedRecord(2, 2, 0))
+        waiting.append_records(UsedRecord(3, 3, 0))
         with opened(place, "client") as other:
             assert used(other) == [1, 2, 3]
         assert used(waiting) == [1, 2, 3]  # it entered to read them
@@ -65,17 +65,17 @@ def test_a_command_waits_for_another_and_says_so_when_that_stays(
             opened(place, "client"),
             pytest.raises(StateError, match="another Assent process works here; wait"),
         ):
-            waiting.store(UsedRecord(1, 1, 0))
+            waiting.append_records(UsedRecord(1, 1, 0))
 
 
 def test_nothing_is_written_over_the_records_of_another(place: DataDir) -> None:
     with opened(place, "client") as waiting:
-        waiting.store(UsedRecord(1, 1, 0))
+        waiting.append_records(UsedRecord(1, 1, 0))
         waiting.leave()
         shutil.rmtree(place.path)
         shutil.move(place.root.with_name("other") / "regtest", place.path)
         with pytest.raises(StateError, match="other records stand here"):
-            waiting.store(UsedRecord(2, 2, 0))
+            waiting.append_records(UsedRecord(2, 2, 0))
     with opened(place, "client") as other:
         assert used(other) == []
 
@@ -91,14 +91,14 @@ def alter(place, height, column="body", value=b"other"):
 
 def test_to_write_again_a_command_verifies_only_what_others_added(place, monkeypatch):
     with opened(place, "client") as waiting:
-        waiting.store(*(UsedRecord(number, number, 0) for number in range(1, 500)))
+        waiting.append_records(*(UsedRecord(number, number, 0) for number in range(1, 500)))
         waiting.leave()
         with opened(place, "client") as other:
-            other.store(UsedRecord(500, 500, 0))
+            other.append_records(UsedRecord(500, 500, 0))
             added = other.store.height - 1
         looked_at, is_itself = [], verifying.is_itself
         monkeypatch.setattr(verifying, "is_itself", lambda row: looked_at.append(row[0]) or is_itself(row))
-        waiting.store(UsedRecord(501, 501, 0))
+        waiting.append_records(UsedRecord(501, 501, 0))
         assert looked_at == [added]
         assert used(waiting) == list(range(1, 502))
 
@@ -114,7 +114,7 @@ def test_to_write_again_a_command_verifies_only_what_others_added(place, monkeyp
 )
 def test_what_was_altered_while_a_command_waited_is_never_read(place, reading):
     with opened(place, "client") as waiting:
-        waiting.store(UsedRecord(1, 1, 0), UsedRecord(2, 2, 0))
+        waiting.append_records(UsedRecord(1, 1, 0), UsedRecord(2, 2, 0))
         first = waiting.store.height - 2
         waiting.leave()
         alter(place, first)
@@ -124,17 +124,17 @@ def test_what_was_altered_while_a_command_waited_is_never_read(place, reading):
         with pytest.raises(StorageFault):
             reading(waiting)
         with pytest.raises(StorageFault):
-            waiting.store(UsedRecord(3, 3, 0))
+            waiting.append_records(UsedRecord(3, 3, 0))
 
 
 @pytest.mark.parametrize("damage", ["text", -1])
 def test_a_hash_that_is_none_is_damage_like_any_other(place, monkeypatch, damage):
     monkeypatch.setattr(device_snapshots, "EVERY", 1)  # with a snapshot SQLite is not asked to check its file
     with opened(place, "client") as waiting:
-        waiting.store(UsedRecord(1, 1, 0))
+        waiting.append_records(UsedRecord(1, 1, 0))
         waiting.leave()
         monkeypatch.undo()
-        waiting.store(UsedRecord(2, 2, 0))
+        waiting.append_records(UsedRecord(2, 2, 0))
         assert waiting.store.snapshot.height
         alter(place, waiting.left.height - 1, "hash", damage)
         with pytest.raises(StateError, match="does not follow"):
@@ -143,14 +143,14 @@ def test_a_hash_that_is_none_is_damage_like_any_other(place, monkeypatch, damage
 
 def test_nothing_is_written_after_an_altered_record_of_another_command(place):
     with opened(place, "client") as waiting:
-        waiting.store(UsedRecord(1, 1, 0))
+        waiting.append_records(UsedRecord(1, 1, 0))
         waiting.leave()
         with opened(place, "client") as other:
-            other.store(UsedRecord(2, 2, 0))
+            other.append_records(UsedRecord(2, 2, 0))
             added = other.store.height - 1
         alter(place, added)
         with pytest.raises(StateError, match=f"record {added} does not follow"):
-            waiting.store(UsedRecord(3, 3, 0))
+            waiting.append_records(UsedRecord(3, 3, 0))
 
 
 def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(

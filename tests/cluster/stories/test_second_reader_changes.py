@@ -150,7 +150,7 @@ def test_an_announcement_that_was_held_back_replaces_no_newer_one() -> None:
     heard = world.node("node1").policies.heard.heard
     assert {i: one.state for i, one in heard.items()} == {old: "replaced", new: "pending"}
     world.restart("node1")
-    world.send("node1", new, False)
+    world.decide("node1", new, False)
     assert world.node("node0").policies.own.ended[new].code == "cancelled"
 
 

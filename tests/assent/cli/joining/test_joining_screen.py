@@ -197,6 +197,6 @@ def test_where_only_the_seed_is_missing_nothing_is_made_anew(tmp_path):
     secret.write_text("hush")
     secret.chmod(0o600)
     call = Call(Output(as_json=False), tmp_path, None, PassphraseSource(secret))
-    with pytest.raises(StateError, match="words are on paper"):
+    with pytest.raises(StateError, match="restore it from its seed phrase"):
         commands.device_here(call, datadir, "node", "phone", 19)
     assert datadir.database.read_bytes() == b"the records of a wallet"
