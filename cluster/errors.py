@@ -1,7 +1,7 @@
-"""What can go wrong at the edge: one clear line for a person, and an exit code for a program.
+"""Errors for the user: each has a one-line message, a stable code and an exit code.
 
-A `ClusterError` says what failed, where, and what to do next. It never holds a share, a nonce, a seed or a
-passphrase. Its text is one line, and no character in it can move the cursor or turn the writing direction.
+A message says what failed and what to do next, and may be reworded in any release. It never contains a share, nonce,
+seed or passphrase, and its control characters are escaped. Programs and tests go by `code`, which does not change.
 """
 
 from __future__ import annotations
@@ -27,91 +27,114 @@ __all__ = [
 
 
 def one_line(text: str) -> str:
-    """The text with control, escape, line-breaking and bidirectional characters written as escapes."""
+    """Escape the control, line-breaking and bidirectional characters of `text`."""
     return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
 
 
 class ClusterError(Exception):
-    """Something failed at the edge; the text is one line for the person who has to act."""
+    """Base class of the errors that a user can act on.
+
+    Args:
+        text: the message.
+        code: the specific cause, such as `insufficient-funds`. The default is the code of the class.
+    """
 
     exit_code = 1
+    code = "failed"
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, *, code: str = "") -> None:
         super().__init__(one_line(text))
+        if code:
+            self.code = code
 
 
 class UsageError(ClusterError):
-    """The command was called wrongly, or a person typed something that makes no sense."""
+    """An argument or typed input is invalid."""
 
     exit_code = 2
+    code = "usage"
 
 
 class ConfigError(ClusterError):
-    """A file that a user writes, or the machine itself, is not as it must be."""
+    """A configuration or policy file is invalid, or the system is not set up as required."""
 
     exit_code = 3
+    code = "config"
 
 
 class StateError(ClusterError):
-    """What is stored here is missing, damaged, in use, or of another version."""
+    """Stored data is missing, damaged, locked by another process, or of an unsupported version."""
 
     exit_code = 3
+    code = "state"
 
 
 class StorageFault(StateError):
-    """Storage failed while it was in use; what was being written is unknown, so the process must end."""
+    """A write failed with an unknown result, so the process must exit."""
+
+    code = "storage-fault"
 
 
 class Refused(ClusterError):
-    """A policy or an owner refused."""
+    """A policy or an owner rejected the request."""
 
     exit_code = 4
+    code = "refused"
 
 
 class Waiting(ClusterError):
-    """Nothing is wrong, but an owner or a delay has not answered yet."""
+    """The request is still open: it needs an approval, or a delay has not ended."""
 
     exit_code = 5
+    code = "waiting"
 
 
 class NoQuorum(ClusterError):
-    """Too few nodes can be reached or agree."""
+    """Too few nodes are reachable or approve."""
 
     exit_code = 6
+    code = "no-quorum"
 
 
 class PeerError(ClusterError):
-    """A peer cannot be reached, is not who it should be, or speaks another version."""
+    """A peer is unreachable, has the wrong identity, or runs an incompatible version."""
 
     exit_code = 7
+    code = "peer"
 
 
 class AuthenticationError(ClusterError):
-    """Somebody could not show who they are."""
+    """The caller or a peer failed authentication."""
 
     exit_code = 7
+    code = "authentication"
 
 
 class WrongPassphrase(AuthenticationError):
-    """The passphrase does not open what it was given for."""
+    """The passphrase does not decrypt the sealed file."""
+
+    code = "wrong-passphrase"
 
 
 class Misbehaviour(ClusterError):
-    """A node broke the protocol and is named."""
+    """A node, named in the message, broke the protocol."""
 
     exit_code = 8
+    code = "misbehaviour"
 
 
 class ChainError(ClusterError):
-    """The Bitcoin chain, or its validation code, said no."""
+    """The chain backend is unreachable, funds are insufficient, or a transaction was rejected."""
 
     exit_code = 9
+    code = "chain"
 
 
 class NonceError(ClusterError):
-    """Nonces are used up, expired or lost; ask again."""
+    """The nonces are used, expired or lost, so the request must be made again."""
 
     exit_code = 10
+    code = "nonce"
 
 
 _KINDS: tuple[type[ClusterError], ...] = (
@@ -133,6 +156,6 @@ _KINDS: tuple[type[ClusterError], ...] = (
 _BY_NAME = {kind.__name__: kind for kind in _KINDS}
 
 
-def error_of(name: str, text: str) -> ClusterError:
-    """The error of this class name, as a running process reported it; an unknown name gives a plain one."""
-    return _BY_NAME.get(name, ClusterError)(text)
+def error_of(name: str, text: str, code: str = "") -> ClusterError:
+    """Rebuild an error that another process reported by class name. An unknown name gives a `ClusterError`."""
+    return _BY_NAME.get(name, ClusterError)(text, code=code)

@@ -20,7 +20,7 @@ from worlds.ports import free_port
 
 from cluster.roster.roster import WORDS_MEMORY_BYTES
 
-pytest_plugins = ["worlds.skipped"]
+pytest_plugins = ["worlds.skipped", "worlds.last_error"]
 
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}

@@ -151,48 +151,65 @@ class Call(Struct, frozen=True):
 
 
 def common(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options that all have, and its `Call` as first argument."""
+    """Add the options that all commands share, and pass the command a `Call` as its first argument."""
 
-    @click.option("--json", "as_json", is_flag=True, help="Print one JSON object on stdout.")
-    @click.option(
-        "--datadir",
-        type=click.Path(path_type=Path),
-        help="The data directory (default: XDG, ~/.local/share/assent).",
-    )
-    @click.option("--network", type=click.Choice(NETWORKS), help="Only needed where it is not clear.")
-    @click.option("--debug", is_flag=True, help="Show a traceback when the program is at fault.")
     @wraps(command)
     def wrapped(**options: Any) -> None:
         output = click.get_current_context().find_object(Output)
-        assert output is not None  # the group was given one
+        assert output is not None  # `run` passes one to the root group
         output.as_json = options.pop("as_json")
-        options.pop("debug")  # read from the arguments, so that it holds for whatever fails before
+        output.verbose = options.pop("verbose")
+        options.pop("debug")  # `run` reads it from the arguments, so that it also covers earlier failures
         if "passphrase_file" in options:
             conceal_process()
         source = PassphraseSource(options.pop("passphrase_file", None), options.pop("passphrase_fd", None))
         command(Call(output, options.pop("datadir"), options.pop("network"), source), **options)
 
-    return wrapped
+    return _with_last_options(
+        wrapped,
+        click.Option(
+            ["--datadir"],
+            type=click.Path(path_type=Path),
+            help="Data directory (default: $XDG_DATA_HOME/assent or ~/.local/share/assent).",
+        ),
+        click.Option(
+            ["--network"],
+            type=click.Choice(NETWORKS),
+            help="Bitcoin network, if the data directory has several.",
+        ),
+        click.Option(["--json", "as_json"], is_flag=True, help="Print one JSON object on stdout."),
+        click.Option(["--verbose", "-v"], is_flag=True, help="Print details of the progress."),
+        click.Option(["--debug"], is_flag=True, help="Print a traceback after an internal error."),
+    )
 
 
 def passphrase_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the two options that say where the passphrase is; without them it is asked for."""
-    with_file = click.option(
-        "--passphrase-file",
-        type=click.Path(path_type=Path),
-        help="Read the passphrase from this private file (mode 600).",
+    """Add the options that supply the passphrase. Without them the command prompts for it."""
+    return _with_last_options(
+        command,
+        click.Option(
+            ["--passphrase-file"],
+            type=click.Path(path_type=Path),
+            help="Read the passphrase from this file, which must have mode 600.",
+        ),
+        click.Option(
+            ["--passphrase-fd"], type=click.IntRange(0), help="Read the passphrase from this file descriptor."
+        ),
     )
-    with_descriptor = click.option(
-        "--passphrase-fd", type=click.IntRange(0), help="Read the passphrase from this open descriptor."
-    )
-    return with_file(with_descriptor(command))
+
+
+def _with_last_options(command: Callable[..., None], *options: click.Option) -> Callable[..., None]:
+    """Add options that `--help` lists after the command's own. click keeps the parameters in reverse order."""
+    parameters = [*reversed(options), *getattr(command, "__click_params__", ())]
+    command.__click_params__ = parameters  # type: ignore[attr-defined]
+    return command
 
 
 def person_rescue(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a person's command the option that says who gathers a rescue, where no coordinator is left."""
+    """Add `--rescue`, with which an approver reaches a rescue when no coordinator is left."""
     return click.option(
         "--rescue",
         "gatherer",
         default="",
-        help="Who gathers a rescue, and where (person): NAME=tcp://HOST:PORT.",
+        help="Name and address of the member that coordinates a rescue: NAME=tcp://HOST:PORT (person only).",
     )(command)

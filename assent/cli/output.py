@@ -1,7 +1,7 @@
-"""What a command says: data on stdout, talk on stderr, one line for every failure.
+"""Print a command's results on stdout, and its progress and errors on stderr.
 
-With `--json` the data is exactly one JSON object on stdout, whatever happens; the talk stays on stderr. Strings
-from outside are printed through `foreign`, so that none can repaint what stands around it.
+With `--json`, stdout carries exactly one JSON object, even after an error. Colour and BTC amounts appear only on a
+terminal. Pass text written by others through `foreign`, which escapes control characters.
 """
 
 from __future__ import annotations
@@ -13,29 +13,45 @@ from contextlib import suppress
 
 from msgspec import Struct, to_builtins
 
-from cluster.errors import ClusterError, one_line
+from assent.cli.terminal import coloured, with_btc
+from assent.events import Event, Level
+from cluster.errors import ClusterError, Waiting, one_line
 
 __all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
 
 Facts = Mapping[str, object] | Struct
-"""What a command found out, as JSON will say it: names are stable, amounts are integers in sat, bytes are hex."""
+"""A command's result as JSON shows it: names are stable, amounts are integers in sat, and bytes are hex."""
 
 
 class Output:
-    """Where one command speaks."""
+    """The stdout and stderr of one command."""
 
-    def __init__(self, *, as_json: bool) -> None:
+    def __init__(self, *, as_json: bool, verbose: bool = False) -> None:
         self.as_json = as_json
+        self.verbose = verbose
         self.given = False
 
-    def talk(self, text: str = "") -> None:
-        """Say something to the person: stderr, never data."""
-        print(text, file=sys.stderr, flush=True)
+    def talk(self, text: str = "", level: Level = Level.INFO) -> None:
+        """Print a message for the user on stderr."""
+        if level is not Level.DETAIL or self.verbose:
+            print(coloured(with_btc(text, sys.stderr), level, sys.stderr), file=sys.stderr, flush=True)
+
+    def report(self, event: Event) -> None:
+        """Print a workflow's event. This is the `Progress` callback of the command line."""
+        self.talk(event.describe(), event.level)
+
+    def amounts(self, text: str) -> str:
+        """Return `text` for stdout: on a terminal, each `500_000sat` in it becomes `0.005 BTC (500,000 sat)`."""
+        return with_btc(text, sys.stdout)
+
+    def styled(self, text: str, level: Level) -> str:
+        """Return `text` for stdout, in the colour of `level` on a terminal."""
+        return coloured(text, level, sys.stdout)
 
     def give(self, facts: Facts, text: str) -> None:
-        """Hand over the data, once: `facts` as JSON or `text` as lines; an empty text prints nothing."""
+        """Print the result on stdout, once: `facts` with `--json`, else `text` exactly as given."""
         if self.given:
-            raise RuntimeError("a command gives its data once")
+            raise RuntimeError("a command prints its result once")
         self.given = True
         if self.as_json:
             print(json.dumps(facts, default=to_builtins), flush=True)
@@ -44,40 +60,38 @@ class Output:
 
 
 def report_error(output: Output, error: ClusterError) -> int:
-    """Print a failure as one line (and, with `--json`, as an object if no data was given); its exit code."""
-    print(f"assent: {error}", file=sys.stderr, flush=True)
+    """Print an error as one line, and as JSON if no result was printed yet. Return its exit code."""
+    output.talk(f"assent: {error}", Level.WARNING if isinstance(error, Waiting) else Level.REFUSAL)
     if output.as_json and not output.given:
-        with suppress(OSError):  # it may be what failed
-            output.give(
-                {"error": {"kind": type(error).__name__, "text": str(error), "exit_code": error.exit_code}},
-                "",
-            )
+        facts = {"kind": type(error).__name__, "code": error.code, "text": str(error)}
+        with suppress(OSError):  # stdout may be what failed
+            output.give({"error": {**facts, "exit_code": error.exit_code}}, "")
     return error.exit_code
 
 
 def report_bug(output: Output, error: BaseException, *, debug: bool) -> int:
-    """Print what should not have happened: one line, the traceback only on demand; exit code 1."""
+    """Print an unexpected exception as one line, with its traceback if `debug`. Return exit code 1."""
     import traceback
 
-    place = traceback.extract_tb(error.__traceback__)[-1:]
-    where = "".join(f" in {frame.name} ({frame.filename}:{frame.lineno})" for frame in place)
-    # The text of an unexpected exception may hold anything, so only its type is shown.
+    last_frame = traceback.extract_tb(error.__traceback__)[-1:]
+    where = "".join(f" in {frame.name} ({frame.filename}:{frame.lineno})" for frame in last_frame)
+    # The text of an unexpected exception may hold a secret, so only its type is shown.
     line = one_line(f"bug: {type(error).__name__}{where}; please report it (--debug shows more)")
     if debug:
         traceback.print_exception(error, file=sys.stderr)
     print(f"assent: {line}", file=sys.stderr, flush=True)
     if output.as_json and not output.given:
-        output.give({"error": {"kind": "bug", "text": line, "exit_code": 1}}, "")
+        output.give({"error": {"kind": "bug", "code": "bug", "text": line, "exit_code": 1}}, "")
     return 1
 
 
 def foreign(text: str) -> str:
-    """A string that somebody else wrote, on one line, in quotes, with nothing in it that moves the cursor."""
+    """Quote text that somebody else wrote, escape its control characters, and mark it as unverified."""
     return f"“{one_line(text)}” (unverified)"
 
 
 def words_table(words: Sequence[str]) -> str:
-    """Twelve words as three lines of four, numbered."""
-    cells = [f"{place:2}. {word:<9}" for place, word in enumerate(words, 1)]
+    """Format words as a numbered table with four in each row."""
+    cells = [f"{number:2}. {word:<9}" for number, word in enumerate(words, 1)]
     rows = ["".join(cells[start : start + 4]).rstrip() for start in range(0, len(cells), 4)]
     return "\n".join(f"    {row}" for row in rows)

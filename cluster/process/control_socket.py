@@ -305,7 +305,8 @@ def _read_line(connection: socket.socket, end: float) -> bytes:
 
 def _encoded(outcome: Reply | ClusterError) -> bytes:
     if isinstance(outcome, ClusterError):
-        body: dict[str, object] = {"ok": False, "kind": type(outcome).__name__, "error": str(outcome)}
+        kind = type(outcome).__name__
+        body: dict[str, object] = {"ok": False, "kind": kind, "code": outcome.code, "error": str(outcome)}
     else:
         body = {"ok": True, "result": outcome}
     line = json.dumps(body, default=to_builtins).encode() + b"\n"
@@ -321,7 +322,8 @@ def _decoded(line: bytes) -> dict[str, object]:
             return body["result"]
         if body["ok"] is not False:
             raise ValueError
-        error = error_of(str(body["kind"]), str(body["error"]))
+        code = str(body.get("code", ""))  # releases 1 to 3 send none
+        error = error_of(str(body["kind"]), str(body["error"]), code)
     except (ValueError, RecursionError, KeyError, TypeError):
         raise PeerError("the reply makes no sense") from None
     raise error

@@ -112,7 +112,9 @@ class Device:
         """StateError unless the party that lives there has the keys that this device gives it."""
         own = self.seed_of(role).keys(self.datadir.network).identity().public
         if self.part(role).identity != own:
-            raise StateError(f"{self.datadir_of(role).path}: another party lives here, and nothing was changed")
+            raise StateError(
+                f"{self.datadir_of(role).path}: another party lives here, and nothing was changed"
+            )
 
     @property
     def me(self) -> Me:

@@ -93,11 +93,11 @@ def phone_options(command: Callable[..., None]) -> Callable[..., None]:
         *arguments: object,
         phone: bool,
         page: str,
-        gateway: str,
+        door: str,
         certificate: Path | None,
         key: Path | None,
         **options: Any,
     ) -> None:
-        command(*arguments, phones=PhoneOptions(phone, page, gateway, certificate, key), **options)
+        command(*arguments, phones=PhoneOptions(phone, page, door, certificate, key), **options)
 
     return wrapped

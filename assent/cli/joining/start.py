@@ -156,7 +156,7 @@ def _to_the_address(call: Call, device: Device, invited: Invited, progress: Prog
     made = finished(call, device, read, proposes=True)
     give_address(call, device, made)
     forget(device.datadir, "node")
-    forget(device.place_of("coordinator"), "coordinator")
+    forget(device.datadir_of("coordinator"), "coordinator")
 
 
 def _check(network: str, wish: _Wish) -> None:
@@ -234,7 +234,7 @@ def _make_others(device: Device, invitation: Invitation, bind: str, *, is_agreed
     Before owners have agreed nobody knows them, so one with another address is made anew.
     """
     for role in BESIDE:
-        place, listens = device.place_of(role), role == "coordinator"
+        place, listens = device.datadir_of(role), role == "coordinator"
         wanted = (invitation.endpoint, bind) if listens else ("", "")
         if place.seed_file.exists():
             device.check_own(role)
