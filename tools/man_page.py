@@ -6,7 +6,8 @@ import re
 
 import click
 
-from assent.cli.commands import _COMMANDS, _assent
+from assent.cli.command_table import COMMANDS
+from assent.cli.commands import _assent
 
 
 def _plain(text: str) -> str:
@@ -56,7 +57,7 @@ def page() -> str:
         "`assent pages` prints the whole manual.",
         ".SH COMMANDS",
     ]
-    for name in _COMMANDS:
+    for name in COMMANDS:
         command = _assent.get_command(context, name)
         assert command is not None
         lines += _commands(name, command, context)

@@ -1,4 +1,4 @@
-"""The command `assent`: what people type. It parses, asks, prints, and leaves every decision to the rooms below."""
+"""The `assent` command. It parses arguments, prompts and prints; the workflows that it calls make the decisions."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ __all__ = ["main"]
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its code."""
-    gc.set_threshold(200_000)  # most of a command is importing, which makes many objects and no garbage
+    gc.set_threshold(200_000)  # a command mostly imports, which creates many objects and no garbage
     from assent.cli.commands import run
 
     code = run(sys.argv[1:])
-    gc.freeze()  # nor is there any to look for at the end
+    gc.freeze()  # skip the collection at exit too
     sys.exit(code)

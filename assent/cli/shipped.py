@@ -1,4 +1,4 @@
-"""What comes with the program: its pages, its ready profiles, and the completion for the shell."""
+"""`assent pages` and `assent completion`: the manual, the built-in policies and shell completion."""
 
 from __future__ import annotations
 
@@ -15,9 +15,18 @@ __all__ = ["completion", "pages", "shipped"]
 
 SHELLS = ("bash", "zsh", "fish")
 
+MOVED_PAGES = {
+    "the-long-way": "manual-setup",
+    "design/old-disks": "design/rollback",
+    "design/the-house": "design/codebase",
+    "design/the-safe": "design/air-gapped-signer",
+    "howto/the-safe": "howto/air-gapped-signer",
+}
+"""Page names of earlier releases, which scripts and older devices' messages still use."""
+
 
 def shipped(folder: str) -> Path:
-    """`docs` or `configs`: in a clone they stand at the top, in an installed program inside it."""
+    """Return the `docs` or `configs` directory, which is inside the package when installed from a wheel."""
     home = Path(__file__).resolve().parents[2]
     inside = home / "assent" / "shipped" / folder
     return inside if inside.is_dir() else home / folder
@@ -27,30 +36,50 @@ def shipped(folder: str) -> Path:
 @common
 @click.argument("name", default="")
 def pages(call: Call, *, name: str) -> None:
-    """Print a page of the manual by its NAME, or a ready profile; without one, list them."""
-    found = {
+    """Print the manual page or built-in policy called NAME. Without NAME, list them all.
+
+    \b
+    Examples:
+      assent pages tutorial
+      assent pages home.yaml
+    """
+    files = {
         str(path.relative_to(shipped(folder)).with_suffix("")): path
         for folder, kind in (("docs", "*.md"), ("configs", "*.yaml"))
         for path in sorted(shipped(folder).rglob(kind))
     }
     if not name:
-        call.output.give({"pages": list(found)}, "\n".join(found))
+        call.output.give({"pages": list(files)}, "\n".join(files))
         return
-    fitting = [known for known, path in found.items() if name in {known, known.rpartition("/")[2], path.name}]
-    if not fitting:
-        raise UsageError(f"there is no page {shown(name, 80)}: `assent pages` lists them")
-    # A page at the top has no longer name, so it comes first; a profile can be asked for by its ending.
-    first, *others = sorted(fitting, key=lambda known: (found[known].suffix != ".md", "/" in known))
-    text = found[first].read_text(encoding="utf-8")
+    matches = _matching(name, files) or _matching(_current_name(name), files)
+    if not matches:
+        raise UsageError(f"no such page: {shown(name, 80)}; `assent pages` lists them", code="unknown-page")
+    # A top-level page has no longer name to ask for, so it wins. A policy can be named with its extension.
+    first, *others = sorted(matches, key=lambda known: (files[known].suffix != ".md", "/" in known))
+    text = files[first].read_text(encoding="utf-8")
     call.output.give({"page": name, "text": text}, text)
     for other in others:
-        call.output.talk(f"also of this name: `assent pages {other if '/' in other else found[other].name}`")
+        call.output.talk(
+            f"another page has this name too: `assent pages {other if '/' in other else files[other].name}`"
+        )
+
+
+def _matching(name: str, files: dict[str, Path]) -> list[str]:
+    return [page for page, path in files.items() if name in {page, page.rpartition("/")[2], path.name}]
+
+
+def _current_name(name: str) -> str:
+    stem = name.removesuffix(".md")
+    return next((new for old, new in MOVED_PAGES.items() if stem in {old, old.rpartition("/")[2]}), name)
 
 
 @click.command()
 @click.argument("shell", type=click.Choice(SHELLS))
 def completion(shell: str) -> None:
-    """Print what makes SHELL complete commands and options: `eval "$(assent completion bash)"` in ~/.bashrc."""
-    known = get_completion_class(shell)
-    assert known is not None  # click has all three
-    print(known(click.Command("assent"), {}, "assent", "_ASSENT_COMPLETE").source())
+    """Print the completion script for SHELL.
+
+    For bash, add `eval "$(assent completion bash)"` to ~/.bashrc.
+    """
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None  # click supports all three
+    print(completion_class(click.Command("assent"), {}, "assent", "_ASSENT_COMPLETE").source())

@@ -24,7 +24,7 @@ from typing import IO
 
 from e2e import stretched
 
-from assent.cli.commands import _COMMANDS
+from assent.cli.command_table import COMMANDS
 from assent.demo.local_cluster import LocalCluster
 from cluster.process import ownership
 from cluster.roster import roster
@@ -43,7 +43,7 @@ _LATE = (
     "btclib_wallet.descriptors",
 )
 FORKS.set_forkserver_preload(
-    [*(f"assent.cli.{place.partition(':')[0]}" for place, _ in _COMMANDS.values()), *_LATE]
+    [*(f"assent.cli.{entry.target.partition(':')[0]}" for entry in COMMANDS.values()), *_LATE]
 )
 _STARTING = Lock()
 _ADDRESSES = 25

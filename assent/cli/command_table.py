@@ -1,0 +1,118 @@
+"""The commands of `assent`, grouped by task. Help and completion read this table without importing any command."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+__all__ = ["COMMANDS", "GROUPS", "INTERNAL", "SYNONYMS", "Entry"]
+
+
+class Entry(NamedTuple):
+    """A command's location below `assent.cli`, as `module:name`, and its line in `assent --help`."""
+
+    target: str
+    summary: str
+
+
+GROUPS = {
+    "Everyday": {
+        "balance": Entry("money.balance:balance", "Show the wallet's balance."),
+        "receive": Entry("money.receive:receive", "Show a new receiving address."),
+        "pay": Entry("pay:pay", "Pay an address, a named payee or a Lightning invoice."),
+        "history": Entry("money.balance:history", "List incoming and outgoing transactions."),
+        "pending": Entry("approvals:pending", "List what waits for your approval on this node."),
+        "approve": Entry("approvals:approve", "Approve a payment or a proposed wallet."),
+        "refuse": Entry("approvals:refuse", "Reject a payment or a proposed wallet."),
+        "status": Entry("status:status", "Show the state of this device or of the cluster."),
+    },
+    "Set up and run a device": {
+        "demo": Entry("demo:demo", "Run a whole cluster on this machine with test coins."),
+        "start": Entry("joining.start:start", "Create a wallet here and invite the other devices."),
+        "join": Entry("joining.join:join", "Join a wallet with an invitation from another device."),
+        "run": Entry("device_run:device_run", "Start this device's node and other processes."),
+        "stop": Entry("device_run:stop", "Stop this device's processes."),
+        "doctor": Entry("doctor:doctor", "Check this device for problems and suggest fixes."),
+        "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
+        "phone": Entry("phones:phone", "Export the phone app's files, or show its link."),
+        "offline": Entry("offline.commands:offline", "Use an air-gapped signer through files or QR codes."),
+        "unlock": Entry("unlock:unlock", "Pay from this terminal without the passphrase for a time."),
+        "lock": Entry("unlock:lock", "Require the passphrase again on every terminal."),
+        "passphrase": Entry("passphrase:passphrase", "Change this device's passphrase."),
+    },
+    "Coins and payments": {
+        "coins": Entry("money.balance:coins", "List the wallet's UTXOs."),
+        "bump": Entry("money.replace:bump", "Raise the fee of an unconfirmed payment (RBF)."),
+        "cancel": Entry("money.replace:cancel", "Replace an unconfirmed payment with one to yourself (RBF)."),
+        "consolidate": Entry("money.replace:consolidate", "Merge small UTXOs into one."),
+        "label": Entry("money.receive:label", "Label an address, a UTXO or a transaction."),
+        "labels": Entry("money.receive:labels", "Export or import labels (BIP 329)."),
+        "watch": Entry("money.watch:watch", "Stream deposits and payments as JSON lines."),
+        "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
+        "swap": Entry("lightning.swap:swap", "List, fund and refund the swaps that pay invoices."),
+        "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),
+        "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external cosigners."),
+    },
+    "Policies and approvals": {
+        "policy": Entry("policy.in_force:policy", "Show, test and change a node's policy."),
+        "explain": Entry("policy.explain:explain_request", "Explain this node's verdict on a request."),
+        "requests": Entry("people:requests", "List open requests on an approver's device."),
+        "grant": Entry("grant:grant", "Pre-approve payments to a payee, up to a limit and date."),
+        "intent": Entry("intent:intent", "Sign a payment's details in advance, if a policy requires it."),
+    },
+    "Wallets": {
+        "wallets": Entry("wallet_list:wallets", "List the wallets."),
+        "wallet": Entry("wallets:wallet", "Create, show, verify or import a wallet."),
+        "address": Entry("addresses:address", "Show the address at an index."),
+        "descriptor": Entry("wallets:descriptor", "Print the output descriptor for a watch-only wallet."),
+    },
+    "Backups and emergencies": {
+        "backup": Entry("backup:backup", "Export or verify a wallet's backup."),
+        "drill": Entry("drill:drill", "Check that every share still signs, without spending."),
+        "freeze": Entry("freeze:freeze", "Block all spending, on this node or on every node."),
+        "thaw": Entry("freeze:thaw", "Lift a freeze on this node."),
+        "recover": Entry("recover:recover", "Restore a device from its seed phrase and a backup."),
+        "rescue": Entry("rescue:rescue", "Sweep all funds to the policies' rescue address."),
+        "store": Entry("store:store", "Verify or rewrite a node's state store."),
+        "quarantine": Entry("quarantine:quarantine", "Show or end the quarantine that follows a rollback."),
+        "clock": Entry("approvals:clock", "Confirm this node's clock after a restart or time jump."),
+        "evidence": Entry("evidence:evidence", "List, export or verify proofs of misbehaviour."),
+        "audit": Entry("audit:audit_command", "Audit a cluster's databases and transcripts."),
+    },
+    "Manual cluster set-up": {
+        "init": Entry("setup:init", "Create a data directory with a new seed phrase and keys."),
+        "roster": Entry("setup:roster", "Build, show or accept the list of cluster members."),
+        "node": Entry("run:node", "Run a signing node."),
+        "coordinator": Entry("run:coordinator", "Run a coordinator."),
+        "keygen": Entry("keygen:keygen", "Generate a wallet key with the roster's nodes."),
+        "regtest": Entry("regtest:regtest", "Run a private test chain that funds this wallet."),
+    },
+    "Help": {
+        "help": Entry("help:help_command", "Show the help of a command."),
+        "pages": Entry("shipped:pages", "Print a page of the manual or a built-in policy."),
+        "completion": Entry("shipped:completion", "Print the shell completion script."),
+    },
+}
+
+COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
+
+INTERNAL = {
+    "wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices",
+    "serve-phones": "assent.phone.serving:serve_phones",
+    "carry-payment": "assent.phone.serving:carry_payment",
+}
+"""Hidden commands, with which the program starts its own subprocesses."""
+
+SYNONYMS = {
+    **dict.fromkeys(("send", "spend", "sendtoaddress", "withdraw"), "pay"),
+    **dict.fromkeys(("utxos", "listunspent"), "coins"),
+    **dict.fromkeys(("transactions", "listtransactions"), "history"),
+    **dict.fromkeys(("rbf", "bumpfee"), "bump"),
+    **dict.fromkeys(("reject", "deny"), "refuse"),
+    **dict.fromkeys(("create", "setup"), "start"),
+    "getnewaddress": "receive",
+    "unfreeze": "thaw",
+    "restore": "recover",
+    "sweep": "rescue",
+    "version": "--version",
+}
+"""What other wallets call a command. These are suggested, never run."""
