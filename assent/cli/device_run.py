@@ -8,10 +8,10 @@ import subprocess
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 
 import click
 
+from assent._device.processes import is_ready
 from assent._device.program import started
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import ConfigError, StateError, UsageError, WrongPassphrase
@@ -20,7 +20,7 @@ from cluster.process.control_socket import process_at
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
-__all__ = ["device_run", "in_background", "stop"]
+__all__ = ["device_run", "stop"]
 
 STOP_S = 20.0
 _TOLD = (signal.SIGTERM, signal.SIGINT)
@@ -131,32 +131,6 @@ def _end(running: Sequence[subprocess.Popen[bytes]]) -> list[int]:
         except subprocess.TimeoutExpired:
             process.kill()
     return [process.wait() for process in running]
-
-
-def is_ready(process: subprocess.Popen[bytes]) -> bool:
-    """Whether a process that was started says so; it then says nothing more on stdout."""
-    return process.stdout is not None and b'"ready": true' in process.stdout.readline()
-
-
-def in_background(datadir: DataDir, passphrase: bytes) -> None:
-    """Start `assent run` so that it stays when this terminal closes; StateError when it does not come up."""
-    log = datadir.root / "run.log"
-    before = log.stat().st_size if log.exists() else 0
-    descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
-    with os.fdopen(descriptor, "ab") as errors:
-        words = ["run", "--json", "--datadir", str(datadir.root), "--network", datadir.network]
-        process = started(words, passphrase, errors, stays=True)
-    if not is_ready(process):
-        process.wait()
-        raise StateError(
-            f"this device's processes did not start: {_last_line(log, before)} (all of it: {log})"
-        )
-
-
-def _last_line(log: Path, start: int) -> str:
-    said = log.read_bytes()[start:].decode(errors="replace").splitlines()
-    ours = [line.removeprefix("assent: ") for line in said if line.startswith("assent: ")]
-    return (ours or said or ["no word"])[0]
 
 
 @click.command()

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import click
 
+from assent._device.roster import read_roster
 from assent.cli.asking import ask, ask_node
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
-from assent.cli.setup import read_roster
 from cluster.admin.replies import EvidenceShown
 from cluster.errors import AuthenticationError, StateError, UsageError, one_line
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
+from assent._device.datadir import kdf_cost
 from assent.cli.call import Call, PassphraseSource, common, passphrase_options
-from assent.cli.setup import kdf_cost
 from cluster.errors import UsageError, WrongPassphrase
 from cluster.keys.seed import Seed
 from cluster.process.config import BESIDE

@@ -21,6 +21,7 @@ from assent._device.anchors import (
     check_anchor_path,
     new_anchor,
 )
+from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
 from assent._device.recover.companions import recover_beside
 from assent._device.recover.coordinator import compare_roster, recover_coordinator
 from assent._device.recover.device import Device, recover_device
@@ -28,7 +29,6 @@ from assent._device.recover.from_store import Wish, recover_from_store, store_pl
 from assent.cli.backup import birthdays, read_backup_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.seed_phrase import read_words
-from assent.cli.setup import free_place, kdf_cost, make_datadir, make_part
 from cluster.errors import ConfigError, UsageError
 from cluster.node.recovering import records_again
 from cluster.process.config import Config
@@ -180,7 +180,7 @@ def _recover_from_backups(
 ) -> None:
     name = wish.name
     read, roster, entry = _read_backups(call, backups, name)
-    place = free_place(call, roster.network)
+    place = unused_datadir(call.datadir, roster.network)
     anchor = new_anchor("" if wish.anchor is None else str(wish.anchor), "node", place)
     seed = read_words(words_file)
     config = Config("node", name, roster.network, anchor=anchor)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,42 +11,30 @@ import click
 
 from assent._client.values import confirmed_by_user
 from assent._device.anchors import anchor_advice, anchored, new_anchor
+from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
+from assent._device.roster import read_roster
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import words_table
 from assent.cli.profile_files import first_policy, read_profile_files
 from assent.cli.seed_phrase import show_words
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.joining.party import part_of
-from cluster.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
-from cluster.process.config import ROLES, Config, write_config
-from cluster.process.party import opened, public_file, seal_seed
+from cluster.process.config import ROLES, Config
+from cluster.process.party import opened, public_file
 from cluster.records.journal import RosterRecord, note
-from cluster.records.log import Record
-from cluster.roster.file import read_roster_file, write_roster_file
+from cluster.roster.file import write_roster_file
 from cluster.roster.public_part import (
     PublicPart,
     own_entry,
     read_public_part,
     roster_of,
-    write_public_part,
 )
 from cluster.roster.roster import MAX_ROLES, NAME, Roster, RosterError, match_words
 from cluster.settings.brought import read_brought
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import MAX_FILE_BYTES, write_private, write_public
-from cluster.storage.store import Store
+from cluster.storage.files import MAX_FILE_BYTES, write_public
 
-__all__ = [
-    "free_place",
-    "init",
-    "kdf_cost",
-    "make_datadir",
-    "make_part",
-    "read_roster",
-    "roster",
-]
+__all__ = ["init", "roster"]
 
 
 @click.command()
@@ -100,7 +87,7 @@ def init(
     config = Config(role, name, network, bind=bind)
     _check_init(config, listen, quorum_roles, policy)
     _check_people(config, person_roles, person)
-    place = free_place(call, network)
+    place = unused_datadir(call.datadir, network)
     config = replace(config, anchor=new_anchor(anchor, role, place))
     records = (
         () if policy is None else (note(first_policy(read_profile_files(policy, None, network), network)),)
@@ -131,25 +118,6 @@ def init(
         },
         str(public),
     )
-
-
-def free_place(call: Call, network: str) -> DataDir:
-    """Where a new party will live; StateError when somebody lives there."""
-    datadir = DataDir.locate(call.datadir, network)
-    for file in (datadir.seed_file, datadir.database, datadir.config_file):
-        if file.exists():
-            raise StateError(f"{file}: this exists already; nothing was changed")
-    return datadir
-
-
-def kdf_cost(memory_mib: int | None) -> KdfCost:
-    """The cost of one guess of the passphrase: the default, or less memory down to the floor."""
-    if memory_mib is None:
-        return DEFAULT_COST
-    least, most = (cost.memory_kib // 1024 for cost in (MINIMUM_COST, MAXIMUM_COST))
-    if not least <= memory_mib <= most:
-        raise UsageError(f"--kdf-memory: between {least} and {most} MiB")
-    return KdfCost(memory_mib * 1024, DEFAULT_COST.passes if memory_mib > least else MINIMUM_COST.passes)
 
 
 def _check_init(config: Config, listen: str, quorum_roles: tuple[str, ...], policy: Path | None) -> None:
@@ -186,46 +154,6 @@ def _check_people(config: Config, roles: tuple[str, ...], person: str) -> None:
         raise UsageError(f"--person-role: each role once, and at most {MAX_ROLES}")
     if person and config.role != "client":
         raise UsageError("--person says whose device a client is: it is for --role client")
-
-
-def make_part(
-    config: Config, seed: Seed, listen: str, roles: tuple[str, ...], person: str = ""
-) -> PublicPart:
-    """The public part of a party with this seed; `roles` are a node's one or a person's, `person` a client's."""
-    return part_of(seed, config.role, config.name, config.network, roles=roles, listen=listen, person=person)
-
-
-def make_datadir(
-    datadir: DataDir,
-    config: Config,
-    seed: Seed,
-    part: PublicPart,
-    passphrase: bytes,
-    cost: KdfCost,
-    *,
-    records: Sequence[Record] = (),
-    fill: Callable[[Store], None] = lambda store: None,
-) -> None:
-    """Write everything of a new data directory; the seed comes last, so that nothing half-made looks whole.
-
-    `fill` writes what comes before the records.
-    """
-    sealed = seal_seed(seed, passphrase, cost)
-    datadir.create()
-    before = set(datadir.path.iterdir())
-    try:
-        write_private(datadir.config_file, write_config(config), replace=False)
-        with Store.create(datadir.database) as store:
-            fill(store)
-            store.append(records)
-        identity = seed.keys(config.network).identity()
-        write_public(public_file(datadir), write_public_part(part, identity), replace=False)
-        write_private(datadir.seed_file, sealed, replace=False)
-    except BaseException:
-        # Half a directory would stand in the way of the next try; its words were shown to nobody yet.
-        for file in set(datadir.path.iterdir()) - before:
-            file.unlink()
-        raise
 
 
 # The roster.
@@ -287,25 +215,6 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
         if party.roster is None:
             party.append_records(RosterRecord(time.time_ns() // 1_000_000, exact))
     _give_roster(call, proposed, {"file": str(file), "accepted": True}, words)
-
-
-def read_roster(path: Path) -> Roster:
-    """The roster in a file of its own, or in a wallet's backup: after a fire there may be nothing but a print.
-
-    ConfigError says what is wrong with it.
-    """
-    data = read_brought(path, max_bytes=8 * MAX_FILE_BYTES)  # as long as a backup may be
-    try:
-        return read_roster_file(data)
-    except RosterError as error:
-        if b"ASSENT1/" not in data and b"assent-backup" not in data:
-            raise ConfigError(f"{path}: {error}") from None
-    from cluster.wallets.backup import BackupError, read_backup
-
-    try:
-        return read_backup(data)[0].read_roster()
-    except BackupError as error:
-        raise ConfigError(f"{path}: {error}") from None
 
 
 def _read_part(path: Path) -> PublicPart:

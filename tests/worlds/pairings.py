@@ -6,7 +6,7 @@ import os
 
 from profiles.shipped import texts
 
-from assent.cli.setup import make_part
+from assent._device.datadir import make_part
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing_server import PairingServer, Wanted
 from cluster.joining.participant import Me, Participant

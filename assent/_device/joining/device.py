@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from assent._device.anchors import anchored, new_anchor
+from assent._device.datadir import make_datadir, make_part
 from assent.cli.profile_files import first_policy
-from assent.cli.setup import make_datadir, make_part
 from cluster.errors import StateError
 from cluster.joining.participant import Me
 from cluster.joining.plan import Read

@@ -15,10 +15,10 @@ from threading import Thread
 from assent._client.records import book_of
 from assent._client.session import ClientSession
 from assent._device.joining.device import Device
+from assent._device.processes import in_background
 from assent.cli.asking import ask, ask_node, runs
 from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
-from assent.cli.device_run import in_background
 from assent.cli.keygen import make_wallet
 from assent.cli.wallet_list import wallets_of
 from cluster.admin.pending import (

@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable
 
+from assent._device.datadir import make_datadir, make_part
 from assent._device.recover.coordinator import first_records
 from assent.cli.call import Call
-from assent.cli.setup import make_datadir, make_part
 from cluster.devices.taking import Read, taken
 from cluster.devices.wallet_book import WalletBook
 from cluster.errors import StateError

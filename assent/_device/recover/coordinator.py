@@ -6,10 +6,11 @@ import time
 from pathlib import Path
 
 from assent._client.values import confirmed_by_user
+from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
+from assent._device.roster import read_roster
 from assent.cli.call import Call
 from assent.cli.output import words_table
 from assent.cli.seed_phrase import read_words
-from assent.cli.setup import free_place, kdf_cost, make_datadir, make_part, read_roster
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.messages.codec import encode
 from cluster.process.config import Config
@@ -42,7 +43,7 @@ def recover_coordinator(
     roster, entry = _read_entry(call, name, roster_file)
     if bind:
         check_endpoint(bind, listen=True)
-    place = free_place(call, roster.network)
+    place = unused_datadir(call.datadir, roster.network)
     cost = kdf_cost(kdf_memory)
     seed = read_words(words_file)
     config = Config("coordinator", name, roster.network, bind=bind)

@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backup_swaps import give_client, swaps_of_file
+from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
 from assent._device.recover.coordinator import compare_roster
+from assent._device.roster import read_roster
 from assent.cli.backup import birthdays, read_backup_file
 from assent.cli.call import Call
 from assent.cli.seed_phrase import read_words
-from assent.cli.setup import free_place, kdf_cost, make_datadir, make_part, read_roster
 from cluster.devices.taking import taken
 from cluster.devices.wallet_book import WalletBook
 from cluster.errors import ConfigError, UsageError
@@ -49,7 +50,7 @@ def recover_device(
     read = [read_backup_file(path) for path in device.backups]
     roster = _roster(call, device, read)
     entry = _entry(roster, role, name)
-    place, cost = free_place(call, roster.network), kdf_cost(kdf_memory)
+    place, cost = unused_datadir(call.datadir, roster.network), kdf_cost(kdf_memory)
     seed = read_words(words_file)
     config = Config(role, name, roster.network)
     roles = entry.roles if isinstance(entry, PersonEntry) else ()

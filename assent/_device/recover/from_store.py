@@ -7,9 +7,9 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from assent._device.datadir import make_datadir, make_part, unused_datadir
 from assent._device.recover.companions import recover_beside
 from assent.cli.call import NETWORKS, Call
-from assent.cli.setup import free_place, make_datadir, make_part
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Keys, Seed
@@ -132,7 +132,7 @@ def _rebuild(call: Call, where: StorePlace, source: _Source, seed: Seed, wish: W
     roster, entry, part = _who(source.told, seed)
     if wish.name not in {"", entry.name}:
         raise UsageError(f"--name: these words are those of node {entry.name}")
-    place = free_place(call, roster.network)
+    place = unused_datadir(call.datadir, roster.network)
     position = source.found.position
     anchor = _checked_anchor(wish.anchor, seed.keys(roster.network), position.end)
     call.output.talk(f"{position.end.height} records verified: node {entry.name} on {roster.network}")

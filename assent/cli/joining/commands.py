@@ -11,12 +11,12 @@ from contextlib import contextmanager, suppress
 import click
 from msgspec.structs import replace
 
+from assent._device.datadir import kdf_cost, unused_datadir
 from assent._device.joining.device import Device, clear_half_made
 from assent._device.joining.finish import Made
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
 from assent.cli.call import Call
 from assent.cli.joining.seed_phrase import written_down
-from assent.cli.setup import free_place, kdf_cost
 from cluster.errors import StateError, UsageError
 from cluster.joining.plan import could_be_words
 from cluster.keys.seed import Seed
@@ -59,7 +59,7 @@ def place_here(call: Call, network: str) -> DataDir:
                     f"{taken.path}: here is {known.role} {known.name} already, and nothing was changed; "
                     "--datadir names another place for a new device"
                 )
-        free_place(call, network)
+        unused_datadir(call.datadir, network)
     return datadir
 
 

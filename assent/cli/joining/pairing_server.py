@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from assent._device.joining.progress import Invited, keep, kept
 from assent._device.joining.ready import ready_profiles
+from assent._device.processes import is_ready
 from assent._device.program import program
 from assent.cli.call import Call, common
-from assent.cli.device_run import is_ready
 from cluster.errors import StateError
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing_server import PairingServer, Wanted

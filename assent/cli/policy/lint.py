@@ -161,7 +161,7 @@ def _remark(name: str, remark: Remark) -> dict[str, str | int]:
 
 def _names(file: Path) -> Names:
     """Whom a roster file knows."""
-    from assent.cli.setup import read_roster
+    from assent._device.roster import read_roster
     from policy.linting.remarks import Names
 
     roster = read_roster(file)

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from assent._device.roster import read_roster
 from assent.cli.commands import run
-from assent.cli.setup import read_roster
 from cluster.messages.codec import encode
 from cluster.node.vault import Vault
 from cluster.process.party import unseal_seed

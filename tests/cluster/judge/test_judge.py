@@ -9,7 +9,7 @@ from worlds.policed import PolicedWorld, kept_policy
 from worlds.spends import payment
 from worlds.values import replace
 
-from assent.cli.setup import make_part
+from assent._device.datadir import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
 from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerReply, Words

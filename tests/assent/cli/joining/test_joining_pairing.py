@@ -13,6 +13,7 @@ from e2e.tour import free_port
 from msgspec.structs import replace
 from worlds.pairings import fresh_invitation, seat, table
 
+from assent._device.datadir import kdf_cost
 from assent._device.joining.awaited import awaited
 from assent._device.joining.device import Device
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
@@ -20,7 +21,6 @@ from assent.cli.call import Call
 from assent.cli.joining.join import _agreed, _seated
 from assent.cli.joining.pairing import OFTEN, Pairing
 from assent.cli.output import Output
-from assent.cli.setup import kdf_cost
 from cluster.errors import Refused
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard

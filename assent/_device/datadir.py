@@ -1,0 +1,98 @@
+"""Create the data directory of one party."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from cluster.errors import StateError, UsageError
+from cluster.joining.party import part_of
+from cluster.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
+from cluster.keys.seed import Seed
+from cluster.process.config import Config, write_config
+from cluster.process.party import public_file, seal_seed
+from cluster.records.log import Record
+from cluster.roster.public_part import PublicPart, write_public_part
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private, write_public
+from cluster.storage.store import Store
+
+__all__ = ["kdf_cost", "make_datadir", "make_part", "unused_datadir"]
+
+
+def unused_datadir(root: Path | None, network: str) -> DataDir:
+    """Return the data directory for a new party under `root` (None: the default location).
+
+    Raises:
+        StateError: the directory already holds a seed, a database or a configuration.
+    """
+    datadir = DataDir.locate(root, network)
+    for file in (datadir.seed_file, datadir.database, datadir.config_file):
+        if file.exists():
+            raise StateError(
+                f"{file} already exists, so nothing was changed; choose another --datadir",
+                code="datadir-exists",
+            )
+    return datadir
+
+
+def kdf_cost(memory_mib: int | None) -> KdfCost:
+    """Return the passphrase key derivation cost that uses `memory_mib` MiB (None: the default cost)."""
+    if memory_mib is None:
+        return DEFAULT_COST
+    least, most = (cost.memory_kib // 1024 for cost in (MINIMUM_COST, MAXIMUM_COST))
+    if not least <= memory_mib <= most:
+        raise UsageError(
+            f"--kdf-memory must be between {least} and {most} MiB, not {memory_mib}",
+            code="kdf-memory-out-of-range",
+        )
+    return KdfCost(memory_mib * 1024, DEFAULT_COST.passes if memory_mib > least else MINIMUM_COST.passes)
+
+
+def make_part(
+    config: Config, seed: Seed, listen: str, roles: tuple[str, ...], person: str = ""
+) -> PublicPart:
+    """Derive a party's public part (its name, role and public keys) from its seed.
+
+    Args:
+        config: the party's role, name and network.
+        seed: the party's seed.
+        listen: for a coordinator, the endpoint that others connect to.
+        roles: a node's one quorum role, or an approver's roles.
+        person: for a client, the approver whose device it is.
+    """
+    return part_of(seed, config.role, config.name, config.network, roles=roles, listen=listen, person=person)
+
+
+def make_datadir(
+    datadir: DataDir,
+    config: Config,
+    seed: Seed,
+    part: PublicPart,
+    passphrase: bytes,
+    cost: KdfCost,
+    *,
+    records: Sequence[Record] = (),
+    fill: Callable[[Store], None] = lambda store: None,
+) -> None:
+    """Write a new data directory: configuration, database, public part and sealed seed.
+
+    The seed is written last, so that an interrupted directory never looks complete. `fill` may write to the new
+    database before `records` are appended.
+    """
+    sealed = seal_seed(seed, passphrase, cost)
+    datadir.create()
+    before = set(datadir.path.iterdir())
+    try:
+        write_private(datadir.config_file, write_config(config), replace=False)
+        with Store.create(datadir.database) as store:
+            fill(store)
+            store.append(records)
+        identity = seed.keys(config.network).identity()
+        write_public(public_file(datadir), write_public_part(part, identity), replace=False)
+        write_private(datadir.seed_file, sealed, replace=False)
+    except BaseException:
+        # A partial directory would block the next attempt, and nothing depends on these files yet.
+        for file in set(datadir.path.iterdir()) - before:
+            file.unlink()
+        raise
