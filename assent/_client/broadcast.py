@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 
+from assent._client.events import Broadcast, BroadcastFailed, RebroadcastFailed
 from assent._client.state import SyncedWallet
 from chain.source import ChainFault, NoEvidence, NotTaken, Seen
-from cluster.errors import ChainError, one_line
+from cluster.errors import ChainError
 from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, PendingPayment, State
 from cluster.walletdb.states import OnChain
 
@@ -21,13 +22,12 @@ def send_signed(found: SyncedWallet) -> None:
             try:
                 send(found, begun)
             except ChainError as error:
-                txid = begun.txid[::-1].hex()
-                found.call.output.talk(str(error) if str(error).startswith(txid) else f"{txid}: {error}")
+                found.progress(BroadcastFailed(begun.txid[::-1].hex(), str(error)))
 
 
 def send(found: SyncedWallet, begun: PendingPayment) -> None:
     """Broadcast a payment, also one that was broadcast before: nodes forget. ChainError without evidence."""
-    payments, talk = found.payments, found.call.output.talk
+    payments = found.payments
     begun = payments.of(begun.txid) or begun  # as it stands now that it is signed
     had_evidence = begun.state not in {State.ASKED, State.SIGNED}
     try:
@@ -40,7 +40,7 @@ def send(found: SyncedWallet, begun: PendingPayment) -> None:
             raise _unsent(found, begun, fault) from None
         if isinstance(fault, NotTaken | NoEvidence):  # the earlier evidence no longer holds
             raise _in_doubt(begun, "was sent before, but may no longer be on the network", fault) from None
-        talk(f"  sent before, and not again: {one_line(str(fault))}")
+        found.progress(RebroadcastFailed(str(fault)))
         return
     if had_evidence:
         return
@@ -48,7 +48,7 @@ def send(found: SyncedWallet, begun: PendingPayment) -> None:
     replaced = payments.of(begun.replaces) if begun.replaces else None
     if replaced is not None:
         payments.move(replaced.number, State.REPLACED)
-    talk(f"broadcast: {begun.txid[::-1].hex()}")
+    found.progress(Broadcast(begun.txid[::-1].hex()))
 
 
 def _is_new(begun: PendingPayment) -> bool:

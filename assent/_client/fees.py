@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from assent._client.events import FeeRateChosen
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from policy.profile.spend_words import HIGH_RATE
@@ -68,13 +69,13 @@ def rate_of(found: SyncedWallet, fee: str, within: int) -> int:
     rate = max(_LEAST_RATE, usual_kvb * percent // 100)
     if least > max(rate, usual_kvb):  # far above what blocks pay: only a person may decide to believe that
         raise _too_low(found, least)
-    reason = "the least that the backend relays" if least > rate else "by the newest blocks"
+    is_minimum = least > rate
     rate = max(rate, least)
     if rate > HIGH_RATE:
         raise UsageError(
             f"the newest blocks took {rate_words(rate)}: if you want to pay that, say so with --fee"
         )
-    found.call.output.talk(f"  fee rate {rate_words(rate)}, {reason} (--fee says another)")
+    found.progress(FeeRateChosen(rate, is_minimum))
     return rate
 
 

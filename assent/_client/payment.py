@@ -7,21 +7,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from assent._client.broadcast import send
+from assent._client.events import BackendLost, SpendPrepared
 from assent._client.overpay import refuse_overpayment
 from assent._client.session import ClientSession
+from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import Verdicts
-from assent.cli.sign import ask
+from assent.cli.output import Output
 from chain.source import Seen
-from cluster.devices.asked import same_request
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Request
-from cluster.process.device_connection import now
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
 from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, ROUND_TRIP_S, PendingPayment, State, leaf_of
 from cluster.walletdb.states import OnChain
-from policy.profile.spend_words import describe
 from taproot.choose import Draft
 
 __all__ = ["begin", "carry", "settle", "understood"]
@@ -59,23 +58,24 @@ def _sense_made() -> Iterator[None]:
         raise UsageError(f"this payment makes no sense: {bad}") from None
 
 
-def settle(client: ClientSession, found: SyncedWallet, begun: PendingPayment, *, wait_s: float = 0) -> None:
+def settle(
+    client: ClientSession, found: SyncedWallet, begun: PendingPayment, output: Output, *, wait_s: float = 0
+) -> None:
     """Go on with a payment until it is in a block, or this long; then say how it stands.
 
     Raises:
         Refused, Waiting, NoQuorum: there is no signature (yet); the same command goes on where that helps.
         ChainError: it is signed, and the network does not take it or cannot be reached.
     """
-    end, talk = time.monotonic() + wait_s, client.call.output.talk
+    end = time.monotonic() + wait_s
     subject = understood(client, found, begun.psbt, begun.leaf)
-    for line in describe(subject.spend):
-        talk(f"  {line}")
+    client.progress(SpendPrepared(subject.spend))
     verdicts = carry(client, found, begun, subject, wait_s)
     client.party.leave()  # others may work with its records while this waits for a block
     mined, stands = _followed(found, begun, end)
     if mined is not begun:
         begun, subject = mined, understood(client, found, mined.psbt, mined.leaf)
-    client.call.output.give(
+    output.give(
         {
             "wallet": found.known.wallet.charter.name,
             "state": stands,
@@ -120,27 +120,25 @@ def _signed(
     client: ClientSession, found: SyncedWallet, begun: PendingPayment, subject: Subject, wait_s: float
 ) -> Verdicts:
     """Have the nodes sign, and write the transaction down before anything else."""
-    before = client.asked_before(subject.spend)
-    earlier = same_request(before, subject, now().wall_ms)
-    verdicts = Verdicts(client.party.need_roster())
-    if earlier is not None and earlier.signed is not None:
-        raw = earlier.subject.finalise(earlier.signed)
-    else:
-        found.payments.move(begun.number, State.ASKED)
-        offline, timeout_s = found.payments.is_offline(begun), max(_LEAST_ASKED_S, int(wait_s))
-        try:
-            with _sense_made():
-                life_s = ROUND_TRIP_S if offline else ASKED_FOR_S
-                view, verdicts = ask(client, subject, earlier, timeout_s, life_s, offline=offline)
-        except Refused as refused:
-            found.payments.move(begun.number, State.FAILED, str(refused))
-            raise
-        if view.final is None:
-            raise Waiting("a co-signer that is no node must sign too: use `assent psbt export`")
-        raw = view.final.tx
-    found.book.take([Seen.read(raw)])
+    offline = found.payments.is_offline(begun)
+    try:
+        with _sense_made():
+            result = obtain_signature(
+                client,
+                subject,
+                timeout_s=max(_LEAST_ASKED_S, int(wait_s)),
+                life_s=ROUND_TRIP_S if offline else ASKED_FOR_S,
+                offline=offline,
+                before_asking=lambda: found.payments.move(begun.number, State.ASKED),
+            )
+    except Refused as refused:
+        found.payments.move(begun.number, State.FAILED, str(refused))
+        raise
+    if result.final is None:
+        raise Waiting("a co-signer that is no node must sign too: use `assent psbt export`")
+    found.book.take([Seen.read(result.final.tx)])
     found.payments.move(begun.number, State.SIGNED, NEVER_SENT)
-    return verdicts
+    return result.verdicts
 
 
 def _followed(found: SyncedWallet, begun: PendingPayment, end: float) -> tuple[PendingPayment, OnChain]:
@@ -156,4 +154,4 @@ def _followed(found: SyncedWallet, begun: PendingPayment, end: float) -> tuple[P
         was_online = found.source is not None
         found.follow()
         if was_online and found.source is None:
-            found.call.output.talk(f"  lost the chain backend, and will keep trying: {found.trouble}")
+            found.progress(BackendLost(found.trouble))

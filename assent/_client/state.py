@@ -7,16 +7,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from assent._client.records import book_of, wallet_of
 from assent._client.swap_proofs import proven
-from assent.cli.call import Call
-from assent.cli.money.sync_progress import SyncProgress
-from assent.cli.wallets import shown_wallet
+from assent._client.sync_progress import SyncProgress
+from assent.events import Progress
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.wallet_book import Proposed
 from cluster.errors import ChainError
 from cluster.process.config import read_config
-from cluster.process.party import Party, opened
+from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import reach
 from cluster.walletdb.database import Held, WalletDb
@@ -27,7 +25,7 @@ from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
-__all__ = ["Known", "SyncedWallet", "known_wallet", "synced_wallet"]
+__all__ = ["Known", "SyncedWallet", "synced_wallet"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,20 +45,12 @@ class Known:
         return cls(wallet, (max(receive, proposed.next_address), change), proposed.made_ms // 1000)
 
 
-def known_wallet(datadir: DataDir, name: str) -> Known:
-    """The wallet of this name, or the only one, at whatever machine this is."""
-    if read_config(datadir).role == "client":
-        with opened(datadir, "client") as party:
-            return Known.of(wallet_of(book_of(party), name))
-    wallet, _ = shown_wallet(datadir, name)
-    return Known(wallet, wallet.next_indexes)
-
-
 @dataclass(slots=True)
 class SyncedWallet:
     """A wallet's book, and the line to the chain while there is one; `trouble` says why not."""
 
-    call: Call
+    progress: Progress
+    socks: str
     known: Known
     book: WalletDb
     payments: Payments
@@ -135,13 +125,14 @@ class SyncedWallet:
 
 @contextmanager
 def synced_wallet(
-    call: Call, datadir: DataDir, known: Known, party: Party | None = None
+    progress: Progress, datadir: DataDir, known: Known, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
     """Open a wallet's book, and follow the chain; other commands may work with the party's records meanwhile."""
-    config, reporter = read_config(datadir), SyncProgress(call.output.talk)
+    config, reporter = read_config(datadir), SyncProgress(progress)
     book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
     found = SyncedWallet(
-        call,
+        progress,
+        config.socks,
         known,
         book,
         Payments(book),

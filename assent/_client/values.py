@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime, timedelta
 
-import click
-
 from cluster.errors import UsageError, one_line
 from cluster.roster.roster import CoordinatorEntry, Roster
 from policy.profile.units import DURATION, SATS, NotAQuantity
@@ -18,7 +16,6 @@ __all__ = [
     "duration_s",
     "gatherer_of",
     "payee_of",
-    "confirmed_by_user",
     "script_of",
     "until_ms",
 ]
@@ -29,12 +26,6 @@ _DURATION = re.compile(r"([0-9]{1,9})(s|m|h|d)")
 _MINUTES = re.compile(r"(?<=[0-9 ])[mM]$")
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-
-
-def confirmed_by_user(question: str) -> bool:
-    """Whether the person at the terminal types `yes` or `y`."""
-    answer: str = click.prompt(question, default="no", show_default=False, err=True)
-    return answer.strip().lower() in {"yes", "y"}
 
 
 def amount_sats(text: str, option: str) -> int:

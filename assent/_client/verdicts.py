@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Protocol
 
-from assent.cli.output import Facts, Output
+from assent._client.signing_events import NodeReported, NumberNeeded, RemedyKnown
+from assent.events import Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.machine.clocks_apart import apart_words
@@ -14,7 +15,6 @@ from cluster.messages.states import Told
 from cluster.peers.heads import UNPROVEN
 from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
-from cluster.requests.subject import request_number
 from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
@@ -144,7 +144,7 @@ class Verdicts:
             for seen in self._nodes.values()
         )
 
-    def facts(self) -> list[Facts]:
+    def facts(self) -> list[dict[str, object]]:
         """The same for `--json`."""
         return [
             {
@@ -157,18 +157,18 @@ class Verdicts:
         ]
 
 
-def report_news(output: Output, verdicts: Verdicts, view: SigningView) -> None:
-    """Say what has changed; the number, where an owner must type it; and what helps a node that waits for its peers."""
+def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> None:
+    """Report what has changed since the last call: verdicts, the number that an owner must type, and remedies."""
     for told in verdicts.news(view):
-        output.talk(f"  {told}")
+        node, _, status = told.partition(": ")
+        progress(NodeReported(node, status))
         if ASK_NUMBER in told:
-            number = request_number(view.subject.request_id)
-            output.talk(f"  the number for that owner: {number} (assent approve ID --number {number})")
-    # A node names the number only after a yes without it, but `assent approve` asks for it before that yes.
+            progress(NumberNeeded(view.subject.request_id, is_certain=True))
+    # A node names the number only after an approval without it, but `assent approve` prompts for it before that.
     if verdicts.first_asks_owner():
-        output.talk(f"  the number, if an owner is asked for it: {request_number(view.subject.request_id)}")
-    for way in verdicts.new_ways_out():
-        output.talk(f"  {way}")
+        progress(NumberNeeded(view.subject.request_id, is_certain=False))
+    for remedy in verdicts.new_ways_out():
+        progress(RemedyKnown(remedy))
 
 
 def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool) -> ClusterError:

@@ -7,10 +7,10 @@ import time
 import click
 from msgspec.structs import replace
 
-from assent._client.values import confirmed_by_user
 from assent.cli.asking import ask, hex_prefix, proven
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import foreign, words_table
+from assent.cli.prompts import confirmed_by_user
 from cluster.admin.pending import (
     AnswerTaken,
     CopyAwaited,

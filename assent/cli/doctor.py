@@ -11,9 +11,9 @@ from pathlib import Path
 
 import click
 
+from assent._client.sync_progress import SyncProgress
 from assent.cli.asking import ask, runs
 from assent.cli.call import Call, common
-from assent.cli.money.sync_progress import SyncProgress
 from chain.source import ChainFault, Reporter
 from cluster.admin.replies import BackupFile, NodeStatus
 from cluster.errors import ClusterError, ConfigError
@@ -57,7 +57,7 @@ def doctor(call: Call) -> None:
         )
     found = [*_anchor(datadir, config), *_running(datadir, config)] if config.role == "node" else []
     for party in {one.path: one for one in (datadir, call.locate("client"))}.values():
-        found += _backend(party, SyncProgress(call.output.talk))
+        found += _backend(party, SyncProgress(call.output.report))
     text = "\n".join(f"{one.text}\n  {one.do}" for one in found)
     call.output.give({"found": [asdict(one) for one in found]}, text or "all is well here")
     if found:

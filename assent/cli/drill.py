@@ -8,10 +8,11 @@ from pathlib import Path
 import click
 
 from assent._client.records import wallet_of
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent._client.values import duration_s
 from assent.cli.backup import check_copy, clients_backup, read_backup_file
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from cluster.devices.client_views import DrillView
 from cluster.errors import NoQuorum, PeerError, Refused
 from cluster.machine.clocks_apart import apart_words
@@ -59,7 +60,7 @@ def drill(call: Call, *, wallet: str, file: Path | None, timeout: str) -> None:
         if file is not None:
             check_copy(file, read_backup_file(file)[0], clients_backup(client.party, client.book, proposed))
             call.output.talk(f"{file}: a whole copy of wallet {found.charter.name}")
-        _give(client, *_ask(client, found, timeout_s))
+        _give(call, client, *_ask(client, found, timeout_s))
 
 
 def _ask(client: ClientSession, wallet: Wallet, timeout_s: int) -> tuple[DrillView, dict[bytes, int]]:
@@ -78,7 +79,7 @@ def _ask(client: ClientSession, wallet: Wallet, timeout_s: int) -> tuple[DrillVi
     return view, clocks
 
 
-def _give(client: ClientSession, view: DrillView, clocks: dict[bytes, int]) -> None:
+def _give(call: Call, client: ClientSession, view: DrillView, clocks: dict[bytes, int]) -> None:
     roster, name = client.party.need_roster(), view.wallet.charter.name
     words = {roster.name_of(m.identity): view.word(m.identity) for m in view.wallet.charter.members}
     off = {roster.name_of(node): off_ms for node, off_ms in clocks.items() if off_ms}
@@ -86,9 +87,9 @@ def _give(client: ClientSession, view: DrillView, clocks: dict[bytes, int]) -> N
         said = (
             f"its clock is {apart_words(off[node])}: set it there" if node in off else _WORDS.get(word, word)
         )
-        client.call.output.talk(f"  {node}: {said}")
+        call.output.talk(f"  {node}: {said}")
     text = f"wallet {name}: {'every node signs' if view.whole else 'NOT EVERY NODE SIGNS'}"
-    client.call.output.give({"wallet": name, "whole": view.whole, "nodes": words}, text)
+    call.output.give({"wallet": name, "whole": view.whole, "nodes": words}, text)
     if not view.whole:
         bad = [node for node, word in words.items() if word != "signs"]
         raise NoQuorum(f"not shown to sign: {', '.join(bad)}; mend that while the others are well")

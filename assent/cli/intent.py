@@ -11,9 +11,9 @@ from pathlib import Path
 import click
 
 from assent._client.records import book_of, wallet_of
-from assent._client.session import as_client
 from assent._client.values import amount_sats, coin_of, duration_s, payee_of
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from cluster.errors import StateError, UsageError
 from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
 from cluster.messages.kinds import SignedMessage

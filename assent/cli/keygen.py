@@ -7,9 +7,11 @@ from collections.abc import Mapping
 
 import click
 
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
+from assent._client.signing_events import NodeReported
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from assent.cli.output import words_table
 from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
@@ -241,7 +243,7 @@ class _Progress:
             if self._told.get(node) != seen.reach:
                 self._told[node] = seen.reach
                 said = _SAID.get(seen.reach, seen.reach)
-                self._client.call.output.talk(f"  {roster.name_of(node)}: {said}")
+                self._client.progress(NodeReported(roster.name_of(node), said))
         return False
 
 

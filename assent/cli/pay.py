@@ -14,10 +14,11 @@ from assent._client.payees import payees_in, payees_of
 from assent._client.payment import begin, settle
 from assent._client.records import wallet_of
 from assent._client.restore import store
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from assent.cli.lightning.invoice import invoice_of
 from assent.cli.money.dry_run import show
 from cluster.errors import UsageError
@@ -82,7 +83,7 @@ def pay(
         )
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call, client.party.datadir, known, client.party) as found:
+        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
             found.book.prepare_payment(found.next_change())
             if is_invoice:
                 invoice = invoice_of(payees[0], known.wallet.public.network)
@@ -90,10 +91,10 @@ def pay(
                 job = InvoicePayment(
                     client, found, invoice, lambda: rate_of(found, fee, within), provider, coins
                 )
-                job.try_out() if dry_run else job.pay(wait_s)
+                job.try_out(call.output) if dry_run else job.pay(wait_s, call.output)
                 return
             wish = _Wish(payees, batch, fee, within, everything, coins, leaf, offline, dry_run, again)
-            _pay_on_chain(client, found, known, wish, wait_s)
+            _pay_on_chain(call, client, found, known, wish, wait_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +113,9 @@ class _Wish:
     again: bool
 
 
-def _pay_on_chain(client: ClientSession, found: SyncedWallet, known: Known, wish: _Wish, wait_s: int) -> None:
+def _pay_on_chain(
+    call: Call, client: ClientSession, found: SyncedWallet, known: Known, wish: _Wish, wait_s: int
+) -> None:
     network = known.wallet.public.network
     typed = payees_of(wish.payees, network, found.labels, amounts=not wish.everything)
     paid = [*typed, *(payees_in(wish.batch, network) if wish.batch is not None else ())]
@@ -126,18 +129,18 @@ def _pay_on_chain(client: ClientSession, found: SyncedWallet, known: Known, wish
         if wish.dry_run:
             raise UsageError("this payment was begun already: without --dry-run it goes on")
         found.payments.note_followed(begun)
-        _tell_again(client.call, begun)
+        _tell_again(call, begun)
     else:
         terms = terms_of(found, rate_of(found, wish.fee, wish.within), wish.leaf, offline=wish.offline)
         once = "" if wish.again else meant
         draft = drafted(found, terms, paid, wish.coins, once, everything=wish.everything)
         if wish.dry_run:
-            show(client, found, draft, wish.leaf)
+            show(client, found, draft, wish.leaf, call.output)
             return
         begun = begin(client, found, meant, draft)
     if wish.offline:
         found.payments.note_offline(begun)
-    settle(client, found, begun, wait_s=wait_s)
+    settle(client, found, begun, call.output, wait_s=wait_s)
 
 
 def _tell_again(call: Call, begun: PendingPayment) -> None:

@@ -14,10 +14,11 @@ from typing import Protocol, TypeVar
 
 import click
 
-from assent._client.values import confirmed_by_user, gatherer_of
+from assent._client.values import gatherer_of
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, foreign, words_table
+from assent.cli.prompts import confirmed_by_user
 from assent.cli.shown_ids import check_prefix, store_shown
 from cluster.devices.person import Person
 from cluster.devices.person_requests import RequestView

@@ -10,9 +10,11 @@ import click
 
 from assent._client.derivations import placed
 from assent._client.records import book_of, wallet_of
-from assent._client.session import ClientSession, as_client, requests_for
+from assent._client.session import ClientSession, requests_for
+from assent._client.signing_events import CoordinatorNotNotified
 from assent.cli.backup import backup_file
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
+from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
 from cluster.devices.asked import Asked
 from cluster.devices.client_views import SigningView
@@ -122,7 +124,7 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
     route, everyone = _route(found, leaf), participant_names(found.charter, roster)
     quorum = _quorum(found, route, everyone, signers)
     try:
-        clean = placed(call, found, strip(brought.psbt))
+        clean = placed(call.output.report, found, strip(brought.psbt))
         filled = prepared(clean, found, _spend(clean, found, route), route, quorum)
     except PsbtRefused as refused:
         raise UsageError(f"{file}: {refused}") from None
@@ -189,13 +191,13 @@ def _imported(call: Call, name: str, leaf: str, data: bytes) -> tuple[Wallet, Fi
         found, roster = _kept(datadir, name)
         route = _route(found, leaf)
         return found, _finished(
-            found, roster, route, _spend(placed(call, found, strip(data)), found, route), data
+            found, roster, route, _spend(placed(call.output.report, found, strip(data)), found, route), data
         )
     with as_client(call, pays=True) as client:
         kept = wallet_of(client.book, name).wallet
         assert kept is not None  # wallet_of gives finished ones only
         route = _route(kept, leaf)
-        spend = _spend(placed(call, kept, strip(data)), kept, route)
+        spend = _spend(placed(call.output.report, kept, strip(data)), kept, route)
         asked = [
             one
             for one in client.asked_before(spend)
@@ -309,9 +311,7 @@ def _tell(client: ClientSession, asked: Asked, said: Cosigned) -> None:
     except PeerError:
         told = False
     if not told:
-        client.call.output.talk(
-            "the coordinator did not answer; the nodes learn of it when you import it again"
-        )
+        client.progress(CoordinatorNotNotified())
 
 
 # What `show` says.

@@ -10,15 +10,16 @@ from pathlib import Path
 import click
 
 from assent._client.records import book_of, wallet_of
-from assent._client.session import as_client
+from assent._client.signing import SigningResult, ask
 from assent._client.state import Known, synced_wallet
+from assent._client.sync_progress import SyncProgress
 from assent._client.values import duration_s
 from assent._client.verdicts import Verdicts, outcome_error, report_news, send_used
 from assent.cli.backup import backup_file
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.money.sync_progress import SyncProgress
+from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile
-from assent.cli.sign import ask, give_partly
+from assent.cli.sign import give_partly
 from assent.cli.wallet_list import wallets_of
 from chain.source import ChainFault, NoEvidence, Seen
 from cluster.admin.replies import NodeWallet
@@ -146,7 +147,7 @@ def rescue(
         raise UsageError(f"{went_out} is with whoever signs last: `assent psbt import` takes what comes back")
     view, verdicts = _gather(call, datadir, backup, found, brought.psbt, listen, timeout_s)
     if view.final is None:
-        give_partly(call, view, brought, None, verdicts, Unusual.of(view.subject.spend, ()))
+        give_partly(call, SigningResult.of(view, verdicts), brought, None, Unusual.of(view.subject.spend, ()))
     else:
         facts = facts or {"coins": len(view.subject.spend.inputs), "left": 0, "left_out": {}, "stay": 0}
         _give(call, found, view.final, verdicts, facts)
@@ -192,7 +193,7 @@ def _listed(
     if file is not None:
         where = "" if scan.height is None else f" up to block {scan.height}"
         raise UsageError(f"{file}: Bitcoin Core found no coin of this wallet{where}")
-    with synced_wallet(call, datadir, Known(wallet, wallet.next_indexes)) as found:
+    with synced_wallet(call.output.report, datadir, Known(wallet, wallet.next_indexes)) as found:
         if found.tip is None:
             how = f"--coins FILE, the output of {scan_command(wallet)}, or --coin for each"
             raise UsageError(f"say which coins there are: {how}")
@@ -329,7 +330,7 @@ def _gather(
         view = SigningView(Asked(subject, SignedMessage(b"", b""), 0), "open", nodes=line.nodes)
 
         def look() -> None:
-            report_news(call.output, verdicts, view)
+            report_news(call.output.report, verdicts, view)
 
         line.wait(look, timeout_s)
         line.tell(view)
@@ -344,7 +345,7 @@ def _sent(call: Call, wallet: Wallet, raw: bytes) -> bool:
     config = read_config(datadir)
     try:
         source = reach(
-            datadir.headers_file, config.network, config.chain, config.socks, SyncProgress(call.output.talk)
+            datadir.headers_file, config.network, config.chain, config.socks, SyncProgress(call.output.report)
         )
         try:
             source.send(raw)

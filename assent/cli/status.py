@@ -8,10 +8,10 @@ from datetime import UTC, datetime
 import click
 from msgspec import Struct
 
-from assent._client.session import as_client
 from assent._device.joining.awaited import awaited
 from assent.cli.asking import ask
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from assent.cli.quarantine import head_lines
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown

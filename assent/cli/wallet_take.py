@@ -8,8 +8,9 @@ from collections.abc import Mapping
 import click
 
 from assent._client.records import book_of
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent.cli.call import Call
+from assent.cli.client import as_client
 from assent.cli.output import words_table
 from cluster.devices.taking import Read, called, lacks, taken, unmistakable
 from cluster.devices.wallet_book import full_name
@@ -33,10 +34,10 @@ MORE_S = 5.0
 def take_wallets(call: Call, name: str, *, sure: bool) -> None:
     """Find what this client lacks, show who stands by it, and take it once the person agrees."""
     with as_client(call) as client:
-        search, new = _search(client)
-        chosen = _chosen(client, new, name)
+        search, new = _search(call, client)
+        chosen = _chosen(call, client, new, name)
         for _, wallet in chosen:
-            _tell(client, wallet)
+            _tell(call, client, wallet)
         client.party.leave()
         if chosen and not sure and not click.confirm("Are all the words the same?", err=True):
             raise Refused("not taken; nothing was changed")
@@ -83,7 +84,7 @@ def _tell_used(call: Call, name: str, next_receive: int | None) -> None:
     )
 
 
-def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
+def _search(call: Call, client: ClientSession) -> tuple[WalletSearch, list[Read]]:
     """What coordinators show that is not here, and what nodes say of its addresses; PeerError without any answer."""
     with client.line() as line:
         search, step = line.client.look_for_wallets(now(), os.urandom(32))
@@ -101,12 +102,12 @@ def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
             try:
                 new += [(backup, wallet)] if lacks(client.book, backup, wallet) else []
             except BackupError as error:
-                client.call.output.talk(f"a coordinator shows what cannot be: {error}")
+                call.output.talk(f"a coordinator shows what cannot be: {error}")
         line.wait(lambda: all(search.used(wallet.charter) is not None for _, wallet in new), MORE_S)
     return search, new
 
 
-def _chosen(client: ClientSession, new: list[Read], name: str) -> list[Read]:
+def _chosen(call: Call, client: ClientSession, new: list[Read], name: str) -> list[Read]:
     """The wallet that is meant, or all that are clear; of two that could be mixed up the person says which."""
     if name:
         chosen = called(name, client.book, new)
@@ -117,7 +118,7 @@ def _chosen(client: ClientSession, new: list[Read], name: str) -> list[Read]:
     clear = unmistakable(client.book, new)
     for one in new:
         if one not in clear:
-            client.call.output.talk(
+            call.output.talk(
                 f"{_title(client, one[1])} is not the only one of its name or id: "
                 f"`assent wallet take {full_name(one[1].charter)}` takes it"
             )
@@ -131,9 +132,9 @@ def _title(client: ClientSession, wallet: Wallet) -> str:
     return f"wallet {charter.name} ({charter.t} of {len(charter.cosigners)}: {cosigners})"
 
 
-def _tell(client: ClientSession, wallet: Wallet) -> None:
+def _tell(call: Call, client: ClientSession, wallet: Wallet) -> None:
     """Who signs, by which ways, and the words, which tell it from one that a few nodes made up."""
-    talk, charter = client.call.output.talk, wallet.charter
+    talk, charter = call.output.talk, wallet.charter
     talk(_title(client, wallet))
     for line in charter_lines(charter, client.party.need_roster(), client.book.thresholds):
         talk(f"  {line}")

@@ -60,11 +60,11 @@ _ANEW = "the wallet has changed since this payment was drafted, or too much time
 def at_work(call: Call, keys: Keys, wallet_id: bytes) -> Iterator[tuple[ClientSession, SyncedWallet]]:
     """The client with one of its wallets, once that has followed the chain; StateError for an unknown one."""
     with opened(call.locate("client"), "client") as party:
-        client = ClientSession(call, party, keys, book_of(party))
+        client = ClientSession(call.output.report, party, keys, book_of(party))
         known = {one.wallet.wallet_id: one for one in map(Known.of, client.book.wallets.values())}
         if wallet_id not in known:
             raise StateError("it does not have this wallet yet: `assent wallet take` there gets it")
-        with synced_wallet(call, party.datadir, known[wallet_id], party) as found:
+        with synced_wallet(call.output.report, party.datadir, known[wallet_id], party) as found:
             yield client, found
 
 

@@ -9,9 +9,9 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.ports import free_port
 from worlds.socks import proxy
 
+from assent._client.sync_progress import SyncProgress
 from assent.cli.commands import run
 from assent.cli.money.backend_urls import Credentials, backends_of
-from assent.cli.money.sync_progress import SyncProgress
 from chain.source import Step
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.config_edit import store_chain
@@ -168,7 +168,7 @@ def test_a_config_that_is_written_anew_keeps_its_backend():
 
 def test_progress_has_an_estimate_and_a_short_sync_shows_none():
     lines, now_s = [], [0.0]
-    progress = SyncProgress(lines.append, lambda: now_s[0])
+    progress = SyncProgress(lambda event: lines.append(event.describe()), lambda: now_s[0])
     for at_s, step, done in [
         (0.1, Step.HEADERS, 990_000),
         (0.2, Step.HEADERS, 991_000),

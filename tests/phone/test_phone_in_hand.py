@@ -21,7 +21,7 @@ from worlds.provider import Provider
 from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice
 
-from assent._client.state import known_wallet
+from assent.cli.known_wallet import known_wallet
 from cluster.process.control_socket import process_at
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]

@@ -8,7 +8,7 @@ from e2e.joined import ASKED, OWN, Devices, root_of
 from e2e.tour import free_port
 from worlds.spends import STRANGER, payment
 
-from assent._client.state import known_wallet
+from assent.cli.known_wallet import known_wallet
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 

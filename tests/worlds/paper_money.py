@@ -115,8 +115,7 @@ class Pocket:
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
         patch.setattr("assent._client.state.reach", lambda *what: self.node)
-        patch.setattr("assent._client.payment.ask", self._ask)
-        patch.setattr("assent._client.lightning.refund.ask", self._ask)
+        patch.setattr("assent._client.signing.ask", self._ask)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
         patch.setattr("assent._client.payment._LOOK_EVERY_S", 0.01)
 

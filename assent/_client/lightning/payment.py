@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from assent._client.coin_selection import drafted
+from assent._client.events import SpendPrepared
 from assent._client.fees import terms_of
 from assent._client.lightning.offers import check_payable, facts_of, offer_for
 from assent._client.lightning.refund import refunded
@@ -15,11 +16,11 @@ from assent._client.payment import begin, carry, understood
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.cli.money.dry_run import show
+from assent.cli.output import Output
 from cluster.errors import PeerError, Refused, Waiting
 from cluster.walletdb.payments import PendingPayment, meant_by
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import Offered
-from policy.profile.spend_words import describe
 from taproot import Invoice, Payment
 from taproot.choose import Draft
 
@@ -48,11 +49,11 @@ class InvoicePayment:
             found, terms_of(found, self.rate()), paid, self.coins, meant_by(self.invoice), everything=False
         )
 
-    def try_out(self) -> None:
+    def try_out(self, output: Output) -> None:
         """Show what each node would say; only the offer is kept."""
-        show(self.client, self.found, self.draft(), "")
+        show(self.client, self.found, self.draft(), "", output)
 
-    def pay(self, wait_s: float) -> None:
+    def pay(self, wait_s: float, output: Output) -> None:
         """Go on until the receipt is there, or this long.
 
         Raises:
@@ -71,14 +72,12 @@ class InvoicePayment:
         one = under_way[0] if under_way else self._locked(wait_s)
         self._check_same(one)
         self.client.party.leave()
-        one = self._await_receipt(one, end)
-        self.client.call.output.give(
-            facts_of(found, one), f"paid; the receipt (preimage): {one.preimage.hex()}"
-        )
+        one = self._await_receipt(one, end, output)
+        output.give(facts_of(found, one), f"paid; the receipt (preimage): {one.preimage.hex()}")
 
-    def _await_receipt(self, one: Offered, end: float) -> Offered:
+    def _await_receipt(self, one: Offered, end: float, output: Output) -> Offered:
         """Follow the chain until it shows the preimage. The provider's status is shown, and ends nothing."""
-        found, talk = self.found, self.client.call.output.talk
+        found, talk = self.found, output.talk
         if found.swaps.state(one) is SwapState.OFFERED:
             talk(f"swap {one.id}: the provider pays once the coins are in a block")
         max_age_s, last_shown = 0, ""
@@ -111,8 +110,7 @@ class InvoicePayment:
         subject = understood(client, found, begun.psbt, "")
         [one] = found.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
         self._check_same(one)
-        for line in describe(subject.spend):
-            client.call.output.talk(f"  {line}")
+        client.progress(SpendPrepared(subject.spend))
         carry(client, found, begun, subject, wait_s)
         return one
 

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from assent._client.events import Broadcast, SpendPrepared
 from assent._client.payment import understood
 from assent._client.session import ClientSession
+from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
-from assent.cli.sign import ask
 from chain.source import ChainFault
-from cluster.devices.asked import same_request
 from cluster.errors import ChainError, Refused, UsageError
-from cluster.process.device_connection import now
 from cluster.walletdb.payments import ASKED_FOR_S
 from cluster.walletdb.swaps import Offered
-from policy.profile.spend_words import describe
 from taproot import CHANGE, OutPoint, SignedTransaction, WalletPath
 from taproot.build import build_refund
 from taproot.swap_fields import MOST_SWAPS
@@ -62,17 +60,13 @@ def refunded(
                 f"the refund is signed, but is not known to be on the network: {fault}; "
                 f"repeat the command, or raise the fee with `assent swap refund {one.id} --fee RATE`"
             ) from None
-        client.call.output.talk(f"broadcast: {signed.txid_hex}")
+        client.progress(Broadcast(signed.txid_hex))
     return signed
 
 
 def _signed(client: ClientSession, found: SyncedWallet, psbt: bytes, wait_s: float) -> SignedTransaction:
     subject = understood(client, found, psbt, "")
-    for line in describe(subject.spend):
-        client.call.output.talk(f"  {line}")
-    earlier = same_request(client.asked_before(subject.spend), subject, now().wall_ms)
-    if earlier is not None and earlier.signed is not None:
-        return SignedTransaction(earlier.subject.finalise(earlier.signed), subject.spend.txid)
-    view, _ = ask(client, subject, earlier, max(1, int(wait_s)), ASKED_FOR_S)
-    assert view.final is not None  # a FROST wallet has no co-signer
-    return view.final
+    client.progress(SpendPrepared(subject.spend))
+    final = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=ASKED_FOR_S).final
+    assert final is not None  # a FROST wallet has no external co-signer
+    return final

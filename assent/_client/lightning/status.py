@@ -9,7 +9,6 @@ from threading import Thread
 
 from assent._client.state import SyncedWallet
 from chain.connector import Connector
-from cluster.process.config import read_config
 from cluster.walletdb.provider import Report, ask_status, host_of
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import Offered
@@ -25,7 +24,7 @@ POLL_S = 30
 
 def connector_of(found: SyncedWallet) -> Connector:
     """Return the route to providers, with the SOCKS proxy of config.yaml."""
-    return Connector(read_config(found.call.locate("client")).socks)
+    return Connector(found.socks)
 
 
 def refresh_reports(found: SyncedWallet, swaps: Sequence[Offered], *, max_age_s: int = 0) -> None:

@@ -96,7 +96,9 @@ def _beside(first: Callable[[], Path], second: Callable[[], None]) -> Path:
 def _propose(call: Call, device: Device, read: Read) -> None:
     """The first device's client proposes exactly the wallet that the words covered, or goes on with that."""
     with opened(device.datadir_of("client"), "client") as party:
-        client = ClientSession(call, party, party.keys(device.seed_of("client")), book_of(party))
+        client = ClientSession(
+            call.output.report, party, party.keys(device.seed_of("client")), book_of(party)
+        )
         for subject, charter in tries(read.charter, read.roster).items():
             earlier = client.book.proposed.get(subject)
             if earlier is not None and earlier.failed == DECLINED:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from assent._client.values import confirmed_by_user
 from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
 from assent._device.roster import read_roster
 from assent.cli.call import Call
 from assent.cli.output import words_table
+from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import read_words
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.messages.codec import encode

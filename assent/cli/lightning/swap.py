@@ -15,10 +15,11 @@ from assent._client.lightning.offers import every_swap, facts_of, lines_of, offe
 from assent._client.lightning.refund import refunded
 from assent._client.lightning.status import provider_says, refresh_reports, what_next
 from assent._client.records import wallet_of
-from assent._client.session import as_client
-from assent._client.state import Known, SyncedWallet, known_wallet, synced_wallet
+from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
+from assent.cli.known_wallet import known_wallet
 from assent.cli.lightning.invoice import invoice_of
 from assent.cli.lightning.swap_take import take
 from chain.source import Seen
@@ -56,7 +57,7 @@ def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
     Any wallet that watches can then make the PSBT; `assent sign FILE --swap ID` adds the proof.
     """
     with _synced_wallet(call, wallet) as found:
-        _give(found, offer_for(found, invoice_of(text, found.known.wallet.public.network), provider))
+        _give(call, found, offer_for(found, invoice_of(text, found.known.wallet.public.network), provider))
 
 
 @swap.command("list")
@@ -92,7 +93,7 @@ def show(call: Call, *, wallet: str, name: str) -> None:
     with _synced_wallet(call, wallet) as found:
         one = found.followed(found.swaps.named(name))
         refresh_reports(found, [one])
-        _give(found, one)
+        _give(call, found, one)
 
 
 @swap.command()
@@ -108,7 +109,7 @@ def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
             raise UsageError(
                 f"this transaction does not show the preimage of swap {one.id}: is it another's claim?"
             )
-        _give(found, found.swaps.named(name))
+        _give(call, found, found.swaps.named(name))
 
 
 @swap.command()
@@ -132,7 +133,7 @@ def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee:
     wait_s, given = duration_s(wait, "--wait"), [_transaction(one) for one in lockups]
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call, client.party.datadir, known, client.party) as found:
+        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
             one = found.followed(found.swaps.named(name))
             locked, height = _locked(found, one, given), one.swap.timeout
             if found.source is not None and found.book.height < height:
@@ -173,12 +174,12 @@ def _locked(found: SyncedWallet, one: Offered, given: list[Seen]) -> dict[OutPoi
 @contextmanager
 def _synced_wallet(call: Call, wallet: str) -> Iterator[SyncedWallet]:
     datadir = call.locate("client")
-    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
         yield found
 
 
-def _give(found: SyncedWallet, one: Offered) -> None:
-    found.call.output.give(facts_of(found, one), "\n".join(lines_of(found, one)))
+def _give(call: Call, found: SyncedWallet, one: Offered) -> None:
+    call.output.give(facts_of(found, one), "\n".join(lines_of(found, one)))
 
 
 def _transaction(typed: str) -> Seen:

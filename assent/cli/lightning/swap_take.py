@@ -8,10 +8,11 @@ from collections import Counter
 import click
 
 from assent._client.records import wallet_of
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent._client.state import Known
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from cluster.devices.swap_search import SwapSearch
 from cluster.errors import PeerError
 from cluster.process.device_connection import now

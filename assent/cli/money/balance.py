@@ -8,8 +8,9 @@ from datetime import datetime
 import click
 
 from assent._client.broadcast import send_signed
-from assent._client.state import SyncedWallet, known_wallet, synced_wallet
+from assent._client.state import SyncedWallet, synced_wallet
 from assent.cli.call import Call, common
+from assent.cli.known_wallet import known_wallet
 from cluster.errors import one_line
 from cluster.walletdb.database import Moved
 from policy.profile.wording import remaining, sats
@@ -38,7 +39,7 @@ def as_of(found: SyncedWallet) -> tuple[dict[str, object], str]:
 def balance(call: Call, *, wallet: str) -> None:
     """Show what a wallet holds."""
     datadir = call.locate("client")
-    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
         ready, waits = found.book.totals()
         age, words = as_of(found)
         call.output.talk(words)
@@ -53,7 +54,7 @@ def balance(call: Call, *, wallet: str) -> None:
 def coins(call: Call, *, wallet: str) -> None:
     """List the coins of a wallet."""
     datadir = call.locate("client")
-    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
         promised, public = found.payments.promised(), found.known.wallet.public
         names, frozen = found.labels.of("addr") | found.labels.of("output"), found.labels.frozen()
         age, words = as_of(found)
@@ -87,7 +88,7 @@ def coins(call: Call, *, wallet: str) -> None:
 def history(call: Call, *, wallet: str) -> None:
     """List what came and went, the newest last; a payment that is signed and was not sent is sent now."""
     datadir = call.locate("client")
-    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found:
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
         age, words = as_of(found)
         call.output.talk(words)
         send_signed(found)

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import click
 
+from assent._client.sync_progress import SyncProgress
 from assent.cli.call import Call, common
 from assent.cli.money.backend_urls import Credentials, backends_of
-from assent.cli.money.sync_progress import SyncProgress
 from chain.source import ChainFault
 from cluster.errors import ChainError, ConfigError, UsageError
 from cluster.process.config import Config, read_config
@@ -120,7 +120,7 @@ def _proxy(text: str) -> str:
 
 def _tested(call: Call, datadir: DataDir, config: Config) -> tuple[dict[str, object], str]:
     """Sync the headers; return the result as JSON fields and as text. ChainError if the backend does not work."""
-    began, reporter = time.monotonic(), SyncProgress(call.output.talk)
+    began, reporter = time.monotonic(), SyncProgress(call.output.report)
     try:
         with closing(
             reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)

@@ -8,6 +8,7 @@ from assent._client.payment import understood
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import decided
+from assent.cli.output import Output
 from cluster.devices.trial import Trial
 from cluster.errors import AuthenticationError, PeerError
 from cluster.messages.kinds import Decision, TrialSaid
@@ -24,9 +25,9 @@ _PATIENCE_S = 3.0
 _NOT_TOLD = "not told (it is away, of an older release, or does not say)"
 
 
-def show(client: ClientSession, found: SyncedWallet, draft: Draft, leaf: str) -> None:
+def show(client: ClientSession, found: SyncedWallet, draft: Draft, leaf: str, output: Output) -> None:
     """Ask what nodes would say, and say it; nothing is kept of it anywhere."""
-    subject, talk = understood(client, found, found.proven(draft), leaf), client.call.output.talk
+    subject, talk = understood(client, found, found.proven(draft), leaf), output.talk
     for row in describe(subject.spend):
         talk(f"  {row}")
     trial, trouble = Trial(subject), ""
@@ -52,9 +53,7 @@ def show(client: ClientSession, found: SyncedWallet, draft: Draft, leaf: str) ->
     }
     asked = f"nobody could be asked: {trouble}" if trouble else "nothing was paid"
     coins = f"{len(draft.coins)} coin{'s' if len(draft.coins) > 1 else ''}"
-    client.call.output.give(
-        facts, f"{coins}, fee {sats(draft.fee_sats)}, change {sats(draft.change_sats)}; {asked}"
-    )
+    output.give(facts, f"{coins}, fee {sats(draft.fee_sats)}, change {sats(draft.change_sats)}; {asked}")
 
 
 def _is_over(line: ClientConnection, trial: Trial) -> bool:

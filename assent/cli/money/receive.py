@@ -7,10 +7,10 @@ from pathlib import Path
 
 import click
 
-from assent._client.state import known_wallet
 from assent._client.values import script_of
 from assent.cli.addresses import client_address
 from assent.cli.call import Call, common
+from assent.cli.known_wallet import known_wallet
 from cluster.errors import StateError, UsageError
 from cluster.settings.brought import read_brought
 from cluster.storage.files import write_private

@@ -11,10 +11,11 @@ from assent._client.coin_selection import enough
 from assent._client.fees import parse_rate, rate_of, terms_of
 from assent._client.payment import begin, settle
 from assent._client.records import wallet_of
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent._client.state import Known, SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
 from chain.source import Seen
 from cluster.errors import UsageError
 from cluster.walletdb.database import Moved
@@ -129,12 +130,12 @@ def _replace(
 ) -> None:
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call, client.party.datadir, known, client.party) as found:
+        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
             old = _waiting(found, txid)
             begun = found.payments.replacing(old.txid, cancels=purpose is Purpose.CANCEL)
             if begun is None or (begun.txid == old.txid and _is_above(speed[0], old)):
                 begun = _begin_replacement(client, found, old, purpose, speed)
-            settle(client, found, begun, wait_s=wait_s)
+            settle(client, found, begun, call.output, wait_s=wait_s)
 
 
 def _is_above(fee: str, old: _Waiting) -> bool:
@@ -179,7 +180,7 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     wait_s = duration_s(wait, "--wait")
     with as_client(call, pays=True) as client:
         known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call, client.party.datadir, known, client.party) as found:
+        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
             meant = str(PaymentKey(Purpose.CONSOLIDATE))
             begun = found.payments.open(meant)
             if begun is None:
@@ -191,4 +192,4 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
                 with enough(found, coins):
                     draft = send_all(terms, coins, terms.wallet.script(terms.change))
                 begun = begin(client, found, meant, draft)
-            settle(client, found, begun, wait_s=wait_s)
+            settle(client, found, begun, call.output, wait_s=wait_s)

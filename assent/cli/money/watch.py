@@ -9,9 +9,10 @@ from contextlib import ExitStack, closing
 
 import click
 
-from assent._client.state import SyncedWallet, known_wallet, synced_wallet
+from assent._client.state import SyncedWallet, synced_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common
+from assent.cli.known_wallet import known_wallet
 from cluster.errors import ChainError, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.walletdb.events import Events
@@ -50,7 +51,10 @@ def watch(
     if relay and once:
         raise UsageError("--relay hears what is announced while this runs: leave --once out")
     every_s, datadir = duration_s(every, "--every"), call.locate("client")
-    with synced_wallet(call, datadir, known_wallet(datadir, wallet)) as found, ExitStack() as stack:
+    with (
+        synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found,
+        ExitStack() as stack,
+    ):
         events, trouble = Events(found.book, confirmations), ""
         config = read_config(datadir)
         coming = (

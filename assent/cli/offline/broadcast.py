@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from assent._client.payment import settle
 from assent._client.records import book_of
-from assent._client.session import as_client
 from assent._client.state import Known, synced_wallet
 from assent.cli.call import Call
+from assent.cli.client import as_client
 from chain.source import ChainFault, Seen
 from cluster.errors import Misbehaviour
 from cluster.messages.kinds import Header
@@ -32,9 +32,9 @@ def finish(call: Call, about: Header, transaction: bytes) -> None:
     call.output.talk("it is signed; sending it")
     with (
         as_client(call, pays=True) as client,
-        synced_wallet(call, client.party.datadir, paid[0], client.party) as found,
+        synced_wallet(call.output.report, client.party.datadir, paid[0], client.party) as found,
     ):
-        settle(client, found, paid[1])
+        settle(client, found, paid[1], call.output)
 
 
 def _begun_here(datadir: DataDir, wallet_id: bytes, txid: bytes) -> tuple[Known, PendingPayment] | None:

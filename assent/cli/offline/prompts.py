@@ -10,10 +10,11 @@ from pathlib import Path
 
 import click
 
-from assent._client.values import amount_sats, confirmed_by_user
+from assent._client.values import amount_sats
 from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
 from assent.cli.output import foreign, words_table
+from assent.cli.prompts import confirmed_by_user
 from cluster.admin.node_facts import backup_file_of, replaced_here
 from cluster.errors import Refused, UsageError, one_line
 from cluster.machine.step import Question

@@ -9,9 +9,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from assent._client.session import ClientSession, as_client
+from assent._client.session import ClientSession
 from assent.cli.asking import ask
 from assent.cli.call import Call
+from assent.cli.client import as_client
 from assent.cli.wallet_list import wallets_of
 from assent.cli.wallets import shown_wallet
 from cluster.admin.bundles import BundleJobStatus

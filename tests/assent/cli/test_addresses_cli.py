@@ -103,14 +103,14 @@ def test_a_coin_far_ahead_that_names_no_place_is_signed(
         one.taproot_hd_key_paths, one.taproot_internal_key = {}, b""
     bare = bytes(document.serialize())
     call = Call(Output(as_json=False), None, None)
-    psbt = placed(call, wallet, bare)
+    psbt = placed(call.output.report, wallet, bare)
     assert "more addresses" in capsys.readouterr().err
     assert [coin.path for coin in read_spend(psbt, wallet.public).inputs] == [
         WalletPath(0, 7),
         WalletPath(0, 3000),
     ]
-    assert placed(call, wallet, psbt) == psbt
-    assert placed(call, wallet, full) == full
-    assert placed(call, wallet, b"psbt\xff") == b"psbt\xff"
+    assert placed(call.output.report, wallet, psbt) == psbt
+    assert placed(call.output.report, wallet, full) == full
+    assert placed(call.output.report, wallet, b"psbt\xff") == b"psbt\xff"
     view = world.request(wallet, psbt)
     assert world.run(lambda: view.final is not None)

@@ -8,8 +8,8 @@ from worlds.spends import payment
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
+from assent._client.signing import ask
 from assent.cli.output import Output
-from assent.cli.sign import ask
 from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting
 from cluster.messages.kinds import Decision
@@ -46,7 +46,7 @@ def asked_again(*, is_signed):
     line = SimpleNamespace(client=world.client, wait=wait, silence="")
     client = SimpleNamespace(
         party=SimpleNamespace(need_roster=lambda: world.roster),
-        call=SimpleNamespace(output=Output(as_json=False)),
+        progress=Output(as_json=False).report,
         line=lambda: nullcontext(line),
     )
     return ask(client, first.subject, first.asked, 10, 60, offline=True)[0]

@@ -124,7 +124,7 @@ def test_an_owner_who_must_type_the_number_is_told_which(
     verdicts = Verdicts(world.roster)
     for answers in ({}, dict(zip(keys, [node(YES), by_number, unproven], strict=True)), {}):
         view.nodes |= answers  # they come one by one into the same view
-        report_news(Output(as_json=False), verdicts, view)
+        report_news(Output(as_json=False).report, verdicts, view)
     said = capsys.readouterr().err
     assert said.count(f"assent approve ID --number {request_number(asked.subject.request_id)}") == 1
     assert said.count("assent quarantine end") == 1

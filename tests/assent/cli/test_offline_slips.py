@@ -19,7 +19,7 @@ def test_the_number_is_shown_once_and_before_any_yes():
     verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode)), []
     for node in (b"home", b"phone"):
         view.nodes[node] = NodeView("online", asks)
-        report_news(SimpleNamespace(talk=told.append), verdicts, view)
+        report_news(lambda event: told.append(event.describe()), verdicts, view)
         assert sum(request_number(NO_ID) in line for line in told) == 1
 
 

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from assent._client.events import BackendWarning, SyncAdvanced
+from assent.events import Progress
 from chain.source import Reporter, Step
-from cluster.errors import one_line
-from policy.profile.wording import remaining
 
 __all__ = ["SyncProgress"]
 
@@ -28,8 +28,8 @@ class _Run:
 class SyncProgress(Reporter):
     """Prints a line every two seconds at most, so a short sync prints nothing."""
 
-    def __init__(self, talk: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
-        self._talk, self._clock = talk, clock
+    def __init__(self, report: Progress, clock: Callable[[], float] = time.monotonic) -> None:
+        self._report, self._clock = report, clock
         self._runs: dict[Step, _Run] = {}
         self._shown_s = clock()
 
@@ -39,17 +39,16 @@ class SyncProgress(Reporter):
         if done >= total:
             ended = self._runs.pop(step, None)
             if ended is not None and ended.was_shown:
-                self._talk(f"  {step}: {done:_} of {total:_}, done")
+                self._report(SyncAdvanced(step, done, total))
             return
         run = self._runs.setdefault(step, _Run(now_s, done, done))
         run.done = max(run.done, done)  # blocks are searched again for further addresses
         if now_s - self._shown_s < _EVERY_S or run.done == run.began_at:
             return
         left_s = (total - run.done) * (now_s - run.began_s) / (run.done - run.began_at)
-        left = remaining(int(left_s * 1000)) if left_s >= 60 else f"about {max(1, round(left_s))} s"
         self._shown_s, run.was_shown = now_s, True
-        self._talk(f"  {step}: {run.done:_} of {total:_}, {left} left")
+        self._report(SyncAdvanced(step, run.done, total, left_s))
 
     def warn(self, text: str) -> None:
         """Print one line."""
-        self._talk(f"  {one_line(text)}")
+        self._report(BackendWarning(text))

@@ -1,0 +1,147 @@
+"""Get a request signed: reuse the stored signature, or ask the nodes and wait for them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from assent._client.session import ClientSession
+from assent._client.signing_events import RequestSent, SignatureReused
+from assent._client.verdicts import Verdicts, outcome_error, report_news
+from cluster.devices.asked import Asked, same_request
+from cluster.devices.client_views import ENDED, SigningView
+from cluster.errors import Waiting
+from cluster.messages.kinds import Decision, SignerPart
+from cluster.messages.states import Told
+from cluster.process.device_connection import ClientConnection, now
+from cluster.requests.subject import Signed, Subject
+from taproot import SignedTransaction
+
+__all__ = ["SigningResult", "ask", "obtain_signature"]
+
+
+@dataclass(frozen=True, slots=True)
+class SigningResult:
+    """The signatures of a request.
+
+    Attributes:
+        subject: the request that was signed, which is an earlier one if that was reused or resumed.
+        final: the finished transaction, or None while an external co-signer has yet to sign.
+        signed: the signatures in `final`.
+        parts: the nodes' partial signatures, for the external co-signer.
+    """
+
+    subject: Subject
+    verdicts: Verdicts
+    final: SignedTransaction | None = None
+    signed: Signed | None = None
+    parts: tuple[SignerPart, ...] = ()
+
+    @classmethod
+    def of(cls, view: SigningView, verdicts: Verdicts) -> SigningResult:
+        """Return the result of a request that the nodes have answered."""
+        return cls(view.subject, verdicts, view.final, view.signed, view.parts)
+
+
+def obtain_signature(
+    client: ClientSession,
+    subject: Subject,
+    *,
+    timeout_s: int,
+    life_s: int,
+    offline: bool = False,
+    history: Sequence[Asked] | None = None,
+    before_asking: Callable[[], None] | None = None,
+) -> SigningResult:
+    """Return the stored signatures of this request if there are any, and otherwise ask the nodes.
+
+    A repeat never signs twice: an identical request that is still open is resumed instead of made again.
+
+    Args:
+        timeout_s: how long to wait for the nodes now.
+        life_s: how long a new request stays valid.
+        offline: an air-gapped signer is needed, so stop waiting once the online nodes have answered.
+        history: `client.asked_before(subject.spend)`, if the caller has already read it.
+        before_asking: runs only if the nodes must be asked, before anything is sent.
+
+    Raises:
+        ClusterError: there is no signature yet; see `outcome_error`.
+        BadRequest: the two PSBT parsers disagree. No signature is returned then, even if one was made.
+    """
+    history = client.asked_before(subject.spend) if history is None else history
+    earlier = same_request(history, subject, now().wall_ms)
+    if earlier is not None and earlier.signed is not None:
+        client.progress(SignatureReused())
+        final = SignedTransaction(earlier.subject.finalise(earlier.signed), earlier.subject.spend.txid)
+        return SigningResult(earlier.subject, Verdicts(client.party.need_roster()), final, earlier.signed)
+    if earlier is not None and earlier.parts:
+        return SigningResult(earlier.subject, Verdicts(client.party.need_roster()), parts=earlier.parts)
+    if before_asking is not None:
+        before_asking()
+    return SigningResult.of(*ask(client, subject, earlier, timeout_s, life_s, offline=offline))
+
+
+def ask(
+    client: ClientSession,
+    subject: Subject,
+    earlier: Asked | None,
+    timeout_s: int,
+    life_s: int,
+    *,
+    offline: bool = False,
+) -> tuple[SigningView, Verdicts]:
+    """Send a new request or resend `earlier`, wait for the nodes, and store the outcome.
+
+    This is the network half of `obtain_signature`, which documents the arguments and errors.
+    """
+    verdicts = Verdicts(client.party.need_roster())
+    with client.line() as connection:
+        view = _submit(client, connection, subject, earlier, life_s)
+
+        def is_done() -> bool:
+            report_news(client.progress, verdicts, view)
+            if view.state == Told.REJECTED and view.codes == ("request-unknown",):
+                view.state = Told.UNSENT  # the coordinator lost the request, so resend the same message
+            # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
+            is_current = connection.client.cluster.greeted
+            return not view.open or view.hopeless or (offline and is_current and _needs_a_round_trip(view))
+
+        try:
+            connection.wait(is_done, timeout_s)
+        finally:
+            parsers_agree = view.read_again()  # already checked, unless nobody answered
+            if view.final is None and not view.parts and view.state in ENDED:
+                connection.send(connection.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+            if not parsers_agree and view.fault is not None:
+                raise view.fault
+        heard, silence = connection.client.cluster.heard, connection.silence
+    if view.final is not None or view.parts:
+        return view, verdicts
+    if offline and view.open and _needs_a_round_trip(view):
+        short = view.subject.request_id.hex()[:16]
+        asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
+        first = f", once enough of {asking} have approved (assent approve {short})" if asking else ""
+        raise Waiting(f"it waits for an offline device{first}: assent offline export {short}")
+    raise outcome_error(view, verdicts, silence, heard=heard)
+
+
+def _needs_a_round_trip(view: SigningView) -> bool:
+    """Return True if every reachable node has answered and too few of them approve."""
+    reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
+    approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
+    return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
+
+
+def _submit(
+    client: ClientSession, connection: ClientConnection, subject: Subject, earlier: Asked | None, life_s: int
+) -> SigningView:
+    """Queue `earlier` again, or store a new request and then send it."""
+    if earlier is not None:
+        request_id = earlier.subject.request_id
+        connection.client.signing[request_id] = SigningView(earlier)
+    else:
+        request_id, step = connection.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
+        connection.send(step)
+    client.progress(RequestSent(request_id, is_repeat=earlier is not None))
+    return connection.client.signing[request_id]

@@ -1,0 +1,32 @@
+"""Open the client's data directory for a command, and prompt for the passphrase if it is needed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from assent._client.records import book_of
+from assent._client.session import ClientSession
+from assent.cli.call import Call
+from cluster.keys.seed import LineKeys
+from cluster.process.lending import lent_keys
+from cluster.process.party import opened
+
+__all__ = ["as_client"]
+
+
+@contextmanager
+def as_client(call: Call, *, pays: bool = False) -> Iterator[ClientSession]:
+    """Lock the client's data directory and unseal its keys. The lock is released during a prompt.
+
+    With `pays`, a terminal that `assent unlock` has unlocked needs no passphrase.
+    """
+    with opened(call.locate("client"), "client") as party:
+        party.need_roster()
+        keys: LineKeys | None = None
+        if call.passphrase.asks:
+            party.leave()
+            keys = lent_keys(party.datadir, party.part.identity) if pays else None
+        keys = keys or party.keys(call.unlock(party.datadir))
+        party.enter()
+        yield ClientSession(call.output.report, party, keys, book_of(party))

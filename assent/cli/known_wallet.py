@@ -1,0 +1,21 @@
+"""Find the wallet that a command means, on a client or on a node."""
+
+from __future__ import annotations
+
+from assent._client.records import book_of, wallet_of
+from assent._client.state import Known
+from assent.cli.wallets import shown_wallet
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["known_wallet"]
+
+
+def known_wallet(datadir: DataDir, name: str) -> Known:
+    """Return the wallet with this name, or the only wallet if `name` is empty."""
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            return Known.of(wallet_of(book_of(party), name))
+    wallet, _ = shown_wallet(datadir, name)
+    return Known(wallet, wallet.next_indexes)

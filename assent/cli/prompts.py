@@ -1,0 +1,13 @@
+"""Questions that several commands ask at the terminal."""
+
+from __future__ import annotations
+
+import click
+
+__all__ = ["confirmed_by_user"]
+
+
+def confirmed_by_user(question: str) -> bool:
+    """Ask the question, and return True if the user types `yes` or `y`."""
+    answer: str = click.prompt(question, default="no", show_default=False, err=True)
+    return answer.strip().lower() in {"yes", "y"}
