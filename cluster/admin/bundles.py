@@ -7,21 +7,16 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from cluster.admin.facts import text_of
+from cluster.admin.replies import BundleJobStatus
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import BadMessage, decode, encode
 from cluster.messages.offline import BundleAsk
 from cluster.node.node import Node
 
+__all__ = ["BUNDLE_ACTS", "BundleJobStatus", "carry"]
+
 BUNDLE_ACTS = ("roster", "bundle-ask", "bundle-told")
-
-
-class BundleJobStatus(Struct, frozen=True):
-    """The best BundleTold so far, in hex (empty: none), and whether more may come."""
-
-    errand: str
-    told: str
-    is_done: bool
 
 
 def carry(

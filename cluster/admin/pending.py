@@ -143,3 +143,36 @@ class PolicySet(Struct, frozen=True, omit_defaults=True):
     in_force: bool
     version: int | None = None
     change: ChangeShown | None = None
+
+
+class PolicyWeighed(Struct, frozen=True):
+    """How a profile differs from the active policy. `waits` is True if it would need consents and a cooldown."""
+
+    digest: str
+    waits: bool
+    direction: str
+    changes: list[Difference]
+
+
+class PendingMatters(Struct, frozen=True):
+    """Everything that waits for the owner's decision."""
+
+    pending: list[Matter]
+
+
+class FoundMatters(Struct, frozen=True):
+    """The requests, wallets and policy changes that match an id prefix."""
+
+    found: list[Matter]
+
+
+class OpenRequests(Struct, frozen=True):
+    """The signing requests that have neither ended nor expired."""
+
+    open: list[RequestShown]
+
+
+class ChangeList(Struct, frozen=True):
+    """This node's pending policy changes, then those that other nodes announced."""
+
+    changes: list[ChangeShown]

@@ -354,3 +354,118 @@ class PolicyWords(Struct, frozen=True):
     version: int
     since_ms: int
     sentences: tuple[Sentence, ...]
+
+
+class Challenge(Struct, frozen=True):
+    """A single-use value, in hex, that the owner's next proof must cover."""
+
+    challenge: str
+
+
+class NodeWallets(Struct, frozen=True):
+    """The wallets of a node."""
+
+    wallets: list[NodeWallet]
+
+
+class CoordinatorWallets(Struct, frozen=True):
+    """The wallets of a coordinator."""
+
+    wallets: list[WalletShown]
+
+
+class SignedSpends(Struct, frozen=True):
+    """The spends that a node signed, newest first."""
+
+    signed: list[SignedHere]
+
+
+class ClockConfirmation(Struct, frozen=True):
+    """The wall-clock time that the owner confirmed."""
+
+    confirmed_ms: int
+
+
+class QuarantineEnd(Struct, frozen=True):
+    """The peer whose quarantine ended (empty for the node itself), and the lineage of the node's record log."""
+
+    peer: str
+    lineage: int
+
+
+class GrantList(Struct, frozen=True):
+    """The grants that have not been revoked, oldest first."""
+
+    grants: list[GrantShown]
+
+
+class GrantEnd(Struct, frozen=True):
+    """A revoked grant."""
+
+    id: str
+    ended: bool
+
+
+class ActivePolicies(Struct, frozen=True):
+    """The active policies, with the default policy first."""
+
+    policies: list[PolicyShown]
+
+
+class PayeeFiles(Struct, frozen=True):
+    """Packed payee lists in base64, keyed by their digests in hex."""
+
+    payees: dict[str, str]
+
+
+class EvidenceList(Struct, frozen=True):
+    """The complaints that are backed by signed messages."""
+
+    evidence: list[EvidenceShown]
+
+
+class EvidenceFile(EvidenceShown, frozen=True):
+    """A complaint, with the contents of a file that lets anyone verify it."""
+
+    file: str
+
+
+class EncodedRoster(Struct, frozen=True):
+    """The encoded roster, in hex."""
+
+    roster: str
+
+
+class BundleJobStatus(Struct, frozen=True):
+    """A bundle job: its id, the best `BundleTold` so far in hex (or empty), and whether that is final."""
+
+    errand: str
+    told: str
+    is_done: bool
+
+
+class Unlocked(Struct, frozen=True):
+    """The lifetime of a terminal's new token."""
+
+    life_ms: int
+
+
+class Locked(Struct, frozen=True):
+    """Confirmation that all terminals are locked."""
+
+    locked: bool
+
+
+class ClientSecret(Struct, frozen=True):
+    """The client's transport secret key, in hex."""
+
+    secret: str
+
+    def __repr__(self) -> str:
+        return "ClientSecret(...)"
+
+
+class ClientSignature(Struct, frozen=True):
+    """A signature by the client's identity key, in hex."""
+
+    signature: str

@@ -67,7 +67,7 @@ class WalletBudgets(Struct, frozen=True, kw_only=True):
 
     wallet: str
     digest: str | None
-    part_of: str = ""
+    part_of: str | UnsetType = UNSET
     clock_in_doubt: bool
     budgets: list[BudgetShown]
     grants: list[GrantBudget]
@@ -117,3 +117,27 @@ class DraftShown(Struct, frozen=True):
     base: str | None
     differences: int
     newest: list[Dissent]
+
+
+class Verdicts(Struct, frozen=True):
+    """The verdicts on the requests that match an id prefix."""
+
+    found: list[VerdictShown]
+
+
+class BudgetReport(Struct, frozen=True):
+    """The remaining budgets of each wallet."""
+
+    wallets: list[WalletBudgets]
+
+
+class ShadowReport(Struct, frozen=True):
+    """The drafts that run in shadow mode."""
+
+    drafts: list[DraftShown]
+
+
+class ShadowSet(Struct, frozen=True):
+    """The state of shadow mode after a change: True if a draft now runs."""
+
+    shadow: bool

@@ -265,7 +265,9 @@ def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[
         except TimeoutError:
             raise Waiting(f"no answer within {timeout_s:g} seconds") from None
         except (FileNotFoundError, ConnectionRefusedError):
-            raise StateError(f"{path.parent}: no Assent process runs here; start it first") from None
+            raise StateError(
+                f"{path.parent}: no Assent process runs here; start it with `assent run`", code="not-running"
+            ) from None
         except OSError as error:
             raise PeerError(f"{path}: {(error.strerror or 'the connection broke').lower()}") from None
 

@@ -1,0 +1,73 @@
+"""The client side of the control socket: what calls to a node and to a coordinator have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from msgspec import Struct
+
+from cluster.admin import requests
+from cluster.admin.replies import BackupFile, EvidenceFile, EvidenceShown
+from cluster.errors import ConfigError, StateError
+from cluster.process.config import read_config
+from cluster.process.control_socket import control_call
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Process", "Signer"]
+
+R = TypeVar("R", bound=Struct)
+
+Signer = Callable[[bytes], bytes]
+"""Signs a message with the node's identity key: `seed.keys(network).identity().sign`."""
+
+
+class Process:
+    """The node or coordinator that runs on a data directory. Each call opens its own connection.
+
+    Every call can raise:
+        ConfigError: the data directory belongs to a role that has no process.
+        StateError: the process is not running (code `not-running`).
+        Waiting: the process did not reply in time.
+        PeerError: the reply is malformed.
+        ClusterError: the error that the process replied with, as its own class.
+    """
+
+    def __init__(self, datadir: DataDir) -> None:
+        self.datadir = datadir
+
+    def backup(self, wallet: str = "") -> BackupFile:
+        """Return the backup file of a wallet."""
+        return self._call(requests.GetBackup(wallet))
+
+    def evidence(self) -> list[EvidenceShown]:
+        """Return the complaints that are backed by signed messages."""
+        return self._call(requests.ListEvidence()).evidence
+
+    def evidence_file(self, prefix: str) -> EvidenceFile:
+        """Return the evidence whose id starts with `prefix`. Raise UsageError unless exactly one matches."""
+        return self._call(requests.GetEvidence(prefix))
+
+    def _call(self, request: requests.Request[R], timeout_s: float = 30.0) -> R:
+        return request.parse_reply(self._send(request.to_json(), timeout_s))
+
+    def _send(self, request: dict[str, object], timeout_s: float = 30.0) -> dict[str, object]:
+        role = read_config(self.datadir).role
+        if role not in {"node", "coordinator"}:
+            raise ConfigError(
+                f"{self.datadir.path}: this is a {role}'s data directory; run this command on a node",
+                code="wrong-role",
+            )
+        try:
+            return control_call(self.datadir.control_socket, request, timeout_s)
+        except StateError as error:
+            if error.code != "not-running":
+                raise
+            raise _not_running(self.datadir, role) from None
+
+
+def _not_running(datadir: DataDir, role: str) -> StateError:
+    command = f"assent {role} run"
+    return StateError(
+        f"the {role} of {datadir.path} is not running; start it with `{command}`", code="not-running"
+    )

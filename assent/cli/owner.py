@@ -1,0 +1,29 @@
+"""Command-line helpers for the owner of a running node: the passphrase prompt, and ids typed as a prefix."""
+
+from __future__ import annotations
+
+from assent.cli.call import Call
+from assent.node import Node, Signer
+from cluster.errors import UsageError
+
+__all__ = ["hex_prefix", "owner_signer"]
+
+
+def owner_signer(call: Call, node: Node) -> Signer:
+    """Read the passphrase and return the owner's signer. Fail before prompting if the node is not running."""
+    node.require_running()
+    seed = call.unlock(node.datadir)
+    identity = seed.keys(node.datadir.network).identity()
+    seed.wipe()
+    return identity.sign
+
+
+def hex_prefix(text: str, list_command: str, argument: str = "ID") -> str:
+    """Return a typed id prefix in lower case. Raise UsageError unless it has 8 to 64 hex digits."""
+    prefix = text.lower()
+    if not 8 <= len(prefix) <= 64 or set(prefix) - set("0123456789abcdef"):
+        raise UsageError(
+            f"{argument} must be at least 8 hex digits of an id; `{list_command}` lists the ids",
+            code="invalid-id",
+        )
+    return prefix

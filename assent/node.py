@@ -1,0 +1,264 @@
+"""Typed calls to a running node or coordinator over its control socket.
+
+No call prompts. A call that only the owner may make takes a `Signer`, which proves that the caller can open the node's
+seed. Ids are hex strings, as the replies give them. `wallet` is a name, and may be empty if only one wallet exists; in
+calls about policies, an empty name selects the default policy, which covers the wallets without their own.
+"""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from typing import TYPE_CHECKING, TypeVar
+
+from msgspec import Struct
+
+from assent._control import Process, Signer
+from cluster.admin import replies, reports, requests
+from cluster.admin.pending import AnswerTaken, ChangeShown, Matter, PolicySet, PolicyWeighed, RequestShown
+from cluster.admin.request_fields import id_of
+from cluster.errors import ConfigError, StateError
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+
+if TYPE_CHECKING:
+    from cluster.judge.profiles import Texts
+    from cluster.messages.offline import BundleAsk
+    from cluster.roster.roster import Roster
+    from policy.profile.payee_lists import PayeeLists
+
+__all__ = ["Coordinator", "Node", "Signer", "process_of"]
+
+R = TypeVar("R", bound=Struct)
+
+SIMULATION_TIMEOUT_S = 300.0
+
+
+class Node(Process):
+    """The owner's interface to a running node. See `Process` for the errors that every call can raise."""
+
+    # Status and wallets.
+
+    def is_running(self) -> bool:
+        """Return True if the node answers on its control socket."""
+        try:
+            self.policies()
+        except StateError:
+            return False
+        return True
+
+    def require_running(self) -> None:
+        """Raise ConfigError if this is not a node's data directory, and StateError if the node is not running."""
+        role = read_config(self.datadir).role
+        if role != "node":
+            raise ConfigError(
+                f"{self.datadir.path}: this is a {role}'s data directory; run this command on a node",
+                code="wrong-role",
+            )
+        self._call(requests.GetChallenge())
+
+    def status(self) -> replies.NodeStatus:
+        """Return the state of the node's wallets, policies, peers and record log."""
+        return self._call(requests.GetStatus())
+
+    def wallets(self) -> list[replies.NodeWallet]:
+        """Return the wallets of which the node holds a share."""
+        return self._call(requests.ListWallets()).wallets
+
+    def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes) -> replies.Copied:
+        """Confirm that a copy of a wallet's backup is intact. Take both arguments from that copy."""
+        return self._call(requests.ConfirmCopy(wallet_id, acknowledgement))
+
+    def address(self, wallet: str = "", index: int | None = None) -> replies.AddressShown:
+        """Return the receive address at `index`, or else the first one not known to be used."""
+        return self._call(requests.GetAddress(wallet, index))
+
+    def use_addresses(
+        self, wallet: str, next_receive: int, next_change: int, signer: Signer
+    ) -> replies.AddressesSaid:
+        """Mark the addresses below the two indexes as used, which moves the gap limit's window."""
+        return self._call_as_owner(requests.UseAddresses(wallet, next_receive, next_change), signer)
+
+    def signed(self, wallet: str = "") -> list[replies.SignedHere]:
+        """Return the last 100 spends that the node signed, newest first."""
+        return self._call(requests.ListSigned(wallet)).signed
+
+    def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> replies.FreezeSaid:
+        """Freeze a wallet at this node until it is thawed, and ask the other nodes to freeze it for `everywhere_ms`."""
+        return self._call(requests.FreezeWallet(wallet, everywhere_ms))
+
+    def thaw(self, wallet: str, signer: Signer) -> replies.FreezeSaid:
+        """Lift the owner's own freeze. Freezes by other members remain until they expire."""
+        return self._call_as_owner(requests.ThawWallet(wallet), signer)
+
+    def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
+        """Confirm that the wall clock is correct, so that budgets refill again."""
+        return self._call_as_owner(requests.ConfirmClock(), signer)
+
+    def end_quarantine(self, signer: Signer, *, peer: str = "") -> replies.QuarantineEnd:
+        """End the quarantine of the node called `peer`, or else this node's own."""
+        return self._call_as_owner(requests.EndQuarantine(peer), signer)
+
+    # Approvals and grants.
+
+    def pending(self) -> list[Matter]:
+        """Return the requests, wallets and policy changes that wait for the owner's decision."""
+        return self._call(requests.ListPending()).pending
+
+    def open_requests(self) -> list[RequestShown]:
+        """Return the signing requests that have neither ended nor expired."""
+        return self._call(requests.ListOpen()).open
+
+    def find(self, prefix: str) -> list[Matter]:
+        """Return up to 16 requests, wallets and policy changes, in any state, whose id starts with `prefix`."""
+        return self._call(requests.Find(prefix)).found
+
+    def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> AnswerTaken:
+        """Approve a request or a proposed wallet. Some policies need the `number` that the requesting device shows."""
+        return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
+
+    def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> AnswerTaken:
+        """Approve a request with an unlocked terminal's token. Raise AuthenticationError if that is not enough."""
+        return self._call(requests.Decide(_id(request_id), True, number, token))
+
+    def refuse(self, subject_id: str) -> AnswerTaken:
+        """Reject a request or a proposed wallet, or cancel a policy change."""
+        return self._call(requests.Decide(_id(subject_id), False))
+
+    def grants(self) -> list[replies.GrantShown]:
+        """Return the grants that have not been revoked, oldest first."""
+        return self._call(requests.ListGrants()).grants
+
+    def give_grant(self, grant: bytes, signature: bytes, signer: Signer) -> replies.GrantShown:
+        """Store an encoded grant and its signature, as `sign_grant` returns them."""
+        return self._call_as_owner(requests.GiveGrant(grant, signature), signer)
+
+    def revoke_grant(self, grant_id: str) -> replies.GrantEnd:
+        """Revoke a grant immediately."""
+        return self._call(requests.EndGrant(_id(grant_id)))
+
+    # Policies.
+
+    def policies(self) -> list[replies.PolicyShown]:
+        """Return the active policies, with the default policy first."""
+        return self._call(requests.ListPolicies()).policies
+
+    def payee_lists(self) -> PayeeLists:
+        """Return the payee lists that the active policies load from files."""
+        from cluster.admin.policies import lists_in
+
+        return lists_in({"payees": self._call(requests.GetPayeeLists()).payees})
+
+    def describe_policy(self, wallet: str = "") -> replies.PolicyWords:
+        """Return the active policy in plain English."""
+        return self._call(requests.DescribePolicy(wallet))
+
+    def weigh_policy(self, texts: Texts, wallet: str = "") -> PolicyWeighed:
+        """Compare a profile with the active policy, without changing anything."""
+        return self._call(requests.WeighPolicy(texts.text, texts.base, wallet))
+
+    def set_policy(self, texts: Texts, signer: Signer, *, wallet: str = "") -> PolicySet:
+        """Propose a profile. A tighter one is active at once; a looser one waits for consents and its cooldown."""
+        return self._call_as_owner(requests.SetPolicy(texts.text, texts.base, wallet, _payees(texts)), signer)
+
+    def changes(self) -> list[ChangeShown]:
+        """Return this node's pending policy changes, then those that other nodes announced."""
+        return self._call(requests.ListChanges()).changes
+
+    def change_texts(self, change_id: str) -> replies.ChangeTexts:
+        """Return the old and the new profile of a pending policy change."""
+        return self._call(requests.GetChangeTexts(_id(change_id)))
+
+    def consent(self, change_id: str, signer: Signer) -> AnswerTaken:
+        """Consent to another node's policy change."""
+        return self._call_as_owner(requests.Decide(_id(change_id), True), signer)
+
+    def explain(self, prefix: str) -> list[reports.VerdictShown]:
+        """Return the verdicts, with their reasons, on up to 8 requests whose id starts with `prefix`."""
+        return self._call(requests.Explain(prefix)).found
+
+    def budgets(self, wallet: str = "") -> list[reports.WalletBudgets]:
+        """Return the remaining budgets of one wallet, or of all if `wallet` is empty."""
+        return self._call(requests.GetBudgets(wallet)).wallets
+
+    def simulate(self, draft: Texts, wallet: str = "") -> reports.Simulated:
+        """Replay a wallet's last 500 requests against a draft profile. The node signs nothing meanwhile."""
+        return self._call(
+            requests.Simulate(draft.text, draft.base, wallet, _payees(draft)), SIMULATION_TIMEOUT_S
+        )
+
+    def set_shadow(self, draft: Texts, signer: Signer, *, wallet: str = "") -> reports.ShadowSet:
+        """Evaluate a draft on every request, without effect on the verdict. An empty draft ends shadow mode."""
+        return self._call_as_owner(requests.SetShadow(draft.text, draft.base, wallet, _payees(draft)), signer)
+
+    def shadow_report(self) -> list[reports.DraftShown]:
+        """Return the drafts in shadow mode, and the requests on which they disagreed with the active policy."""
+        return self._call(requests.GetShadowReport()).drafts
+
+    # Bundles for air-gapped signers.
+
+    def roster(self) -> Roster:
+        """Return the node's roster."""
+        from cluster.messages.codec import decode
+        from cluster.roster.roster import Roster
+
+        return decode(bytes.fromhex(self._call(requests.GetRoster()).roster), Roster)
+
+    def start_bundle_job(self, ask: BundleAsk) -> replies.BundleJobStatus:
+        """Have the node relay `ask` to the coordinators. This replaces any earlier bundle job."""
+        from cluster.messages.codec import encode
+
+        return self._call(requests.StartBundleJob(encode(ask)))
+
+    def bundle_job(self, job: replies.BundleJobStatus) -> replies.BundleJobStatus:
+        """Return the current status of a bundle job. Raise StateError if another job has replaced it."""
+        return self._call(requests.GetBundleJob(job.errand))
+
+    # Unlocked terminals. `cluster.process.lending.LentKeys` makes the calls that use a token to sign as the client.
+
+    def unlock(self, token: bytes, life_ms: int, signer: Signer) -> replies.Unlocked:
+        """Make the node accept a random `token` in place of the passphrase for `life_ms`, at most one hour."""
+        from cluster.admin.sessions import token_digest
+
+        challenge = self._call(requests.GetSessionChallenge())
+        return self._call_with_proof(requests.Unlock(token_digest(token), life_ms), challenge, signer)
+
+    def lock(self) -> None:
+        """Invalidate the tokens of all unlocked terminals."""
+        self._call(requests.Lock())
+
+    def _call_as_owner(self, request: requests.Request[R], signer: Signer) -> R:
+        return self._call_with_proof(request, self._call(requests.GetChallenge()), signer)
+
+    def _call_with_proof(
+        self, request: requests.Request[R], challenge: replies.Challenge, signer: Signer
+    ) -> R:
+        from cluster.admin.proofs import proof_of
+
+        return request.parse_reply(
+            self._send(proof_of({**request.to_json(), "challenge": challenge.challenge}, signer))
+        )
+
+
+class Coordinator(Process):
+    """The read-only interface to a running coordinator. See `Process` for the errors that every call can raise."""
+
+    def status(self) -> replies.CoordinatorStatus:
+        """Return the state of the coordinator's nodes, wallets, requests and gateway."""
+        return self._call(requests.GetCoordinatorStatus())
+
+    def wallets(self) -> list[replies.WalletShown]:
+        """Return the wallets whose key generation has finished."""
+        return self._call(requests.ListCoordinatorWallets()).wallets
+
+
+def process_of(datadir: DataDir) -> Node | Coordinator:
+    """Return the interface that fits the role of a data directory."""
+    return Coordinator(datadir) if read_config(datadir).role == "coordinator" else Node(datadir)
+
+
+def _id(text: str) -> bytes:
+    return id_of({"id": text}, "id")
+
+
+def _payees(texts: Texts) -> dict[str, str] | None:
+    return {digest.hex(): b64encode(data).decode() for digest, data in texts.payees} or None
