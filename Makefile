@@ -1,8 +1,8 @@
-# The house's front door. `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
+# `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
 .PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
 
-# The environment is named for what it was made from: the lock, and the part of pyproject.toml above the tools' settings.
+# The environment is rebuilt when the lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
 READY  := .venv/ready-$(ENV_ID)
 PY     := .venv/bin/python
@@ -26,24 +26,23 @@ help:
 	@echo "make test         the whole test suite; it ends by naming the outside vectors and peers that it lacked"
 	@echo "make test-fast    the same without the tests marked slow"
 	@echo "make coverage     the whole test suite with coverage, as a table and in build/coverage/index.html"
-	@echo "make test-chain   a wallet's day on a real Bitcoin node, which needs Go to be built (make peers)"
+	@echo "make test-chain   wallet tests on a real Bitcoin node, which is built with Go (make peers)"
 	@echo "make test-pyodide vectors and cryptography in the phone's Python   (make test-pyodide-fast: for CI)"
 	@echo "make browser      what the tests of the phone's page need besides Debian's chromium"
-	@echo "make check        ruff, mypy --strict, the floors of the house, the lock"
+	@echo "make check        ruff, mypy --strict, import contracts, the lock"
 	@echo "make conformance  our test vectors, and the official ones if present; VECTORS=DIR runs any directory"
 	@echo "make sample       store this version's data, commands, names and formats in tests/stored/releases"
-	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and liars, each audited; SEEDS=7 replays one"
-	@echo "make bench        CPU against the raw C calls, latency against its floor, memory, start"
-	@echo "make lock         resolve the dependencies anew into requirements.lock"
-	@echo "make docs         write what is generated: the references of policies and of letters"
+	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
+	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
+	@echo "make lock         resolve the dependencies again into requirements.lock"
+	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages) and the man page"
 	@echo "make phone        the phone's page in build/phone, from packages of the usual registries (phone/README.md)"
 	@echo "make wheel        the program with the phone's page inside, in dist/"
 	@echo "make shell        the page as the app for iOS and Android carries it (phone/shell/README.md)"
 	@echo "make env          only create the environment (.venv)"
 	@echo "make clean        remove caches and what a build left   (make distclean: the environment too)"
 
-# Nothing enters but the files whose hashes stand in the lock. Only wheels: building a source archive would fetch tools
-# that no hash covers.
+# Install only wheels whose hashes are in the lock. Building a source archive would fetch tools that no hash covers.
 $(READY): | requirements.lock
 	@python=$$(sh tools/find-python) && echo "environment: .venv from requirements.lock, half a minute" >&2 && \
 		"$$python" -m venv --clear .venv
@@ -59,7 +58,7 @@ demo: $(READY)
 test: $(READY)
 	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
 
-# Compiles the tests, which else every worker does for itself.
+# Compiles the tests, so that the workers need not each do it.
 collect: $(READY)
 	@$(PY) -m pytest --collect-only > /dev/null || true
 
@@ -97,7 +96,7 @@ CHAIN := $(PEERS)/btcd $(PEERS)/electrumx/bin/electrumx_server
 peers: $(CHAIN)
 	@tests/peers/lnd/build
 
-# What drives Debian's chromium for the tests of the phone's page; without it they are skipped.
+# Drives Debian's chromium for the tests of the phone's page; without it they are skipped.
 $(PEERS)/browser/node_modules/playwright-core/package.json:
 	@npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix "$(PEERS)/browser" \
 		playwright-core@1.65.2 axe-core@4.14.1
@@ -115,7 +114,7 @@ check: $(READY)
 	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss]' && \
 		echo "lock: in step with pyproject.toml" || { echo "the lock is out of step: run make lock" >&2; exit 1; }
 
-# What it is made of is fetched and compiled once, and kept in the cache.
+# Its inputs are fetched and compiled once, then cached.
 phone: $(READY)
 	@$(PY) -m phone.build
 
@@ -148,6 +147,9 @@ lock: $(READY)
 docs: $(READY)
 	@$(PY) -m policy.explaining.reference > docs/policy.md.new && mv docs/policy.md.new docs/policy.md
 	@$(PY) -m tools.messages_doc > docs/messages.md.new && mv docs/messages.md.new docs/messages.md
+	@$(PY) -m tools.commands_doc > docs/commands.md.new && mv docs/commands.md.new docs/commands.md
+	@$(PY) -m tools.config_doc > docs/config.md.new && mv docs/config.md.new docs/config.md
+	@$(PY) -m tools.errors_doc > docs/error-codes.md.new && mv docs/error-codes.md.new docs/error-codes.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 
 clean:

@@ -1,44 +1,14 @@
-"""Writes the manual page `assent.1` from the commands themselves: `make docs`."""
+"""Generate the man page docs/assent.1 from the commands' help (`make docs`)."""
 
 from __future__ import annotations
 
-import re
-
-import click
-
-from assent.cli.command_table import COMMANDS
+from assent.cli.command_table import GROUPS
 from assent.cli.commands import _assent
-
-
-def _plain(text: str) -> str:
-    """Text as roff takes it: one paragraph, nothing that means something to it."""
-    joined = re.sub(r"\s+", " ", text.replace("\b", "")).strip()
-    escaped = joined.replace("\\", "\\e").replace("-", "\\-")
-    return "\\&" + escaped if escaped.startswith((".", "'")) else escaped
-
-
-def _commands(name: str, command: click.Command, context: click.Context) -> list[str]:
-    """A command, and those below it."""
-    inner = click.Context(command, info_name=name, parent=context)
-    if isinstance(command, click.Group):
-        return [
-            line
-            for below in command.list_commands(inner)
-            if (found := command.get_command(inner, below)) is not None
-            for line in _commands(f"{name} {below}", found, context)
-        ]
-    arguments = " ".join(one.make_metavar(inner) for one in command.params if isinstance(one, click.Argument))
-    lines = [f".SS {_plain(f'assent {name} {arguments}')}", _plain(command.help or "")]
-    for one in command.params:
-        record = one.get_help_record(inner)
-        if record is not None and one.name not in {"as_json", "datadir", "network", "debug"}:
-            lines += [".TP", f".B {_plain(record[0])}", _plain(record[1])]
-    return lines
+from tools.command_tree import CommandHelp, commands_below, common_options
 
 
 def page() -> str:
-    """The whole page."""
-    context = click.Context(_assent, info_name="assent")
+    """Return the man page as roff."""
     lines = [
         '.TH ASSENT 1 "" "Assent" "User Commands"',
         ".SH NAME",
@@ -47,21 +17,34 @@ def page() -> str:
         ".B assent",
         "COMMAND [OPTIONS] [ARGUMENTS]",
         ".SH DESCRIPTION",
-        _plain(_assent.help or ""),
-        "Every command takes",
-        ".BR \\-\\-json ,",
-        ".BR \\-\\-datadir ,",
-        ".BR \\-\\-network ,",
-        "and",
-        ".BR \\-\\-help .",
-        "`assent pages` prints the whole manual.",
-        ".SH COMMANDS",
+        _escaped(_assent.help or ""),
+        "`assent pages` lists the pages of the full manual.",
+        ".SH COMMON OPTIONS",
+        *_options(common_options()),
     ]
-    for name in COMMANDS:
-        command = _assent.get_command(context, name)
-        assert command is not None
-        lines += _commands(name, command, context)
-    return "\n".join(lines).rstrip() + "\n"
+    for title, group in GROUPS.items():
+        lines.append(f".SH {_escaped(title.upper())}")
+        lines += [line for name in group for command in commands_below(name) for line in _command(command)]
+    return "\n".join(lines) + "\n"
+
+
+def _command(command: CommandHelp) -> list[str]:
+    lines = [f".SS {_escaped(f'{command.name} {command.arguments}'.strip())}"]
+    for paragraph in command.paragraphs:
+        if paragraph.startswith("\b"):
+            lines += [".PP", ".nf", *map(_escaped, paragraph.splitlines()[1:]), ".fi"]
+        else:
+            lines += [".PP", _escaped(" ".join(paragraph.split()))]
+    return lines + _options(command.options)
+
+
+def _options(options: list[tuple[str, str]]) -> list[str]:
+    return [line for flags, text in options for line in (".TP", f".B {_escaped(flags)}", _escaped(text))]
+
+
+def _escaped(text: str) -> str:
+    escaped = text.replace("\\", "\\e").replace("-", "\\-")
+    return "\\&" + escaped if escaped.startswith((".", "'")) else escaped
 
 
 if __name__ == "__main__":

@@ -48,7 +48,7 @@ GROUPS = {
         "labels": Entry("money.receive:labels", "Export or import labels (BIP 329)."),
         "watch": Entry("money.watch:watch", "Stream deposits and payments as JSON lines."),
         "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
-        "swap": Entry("lightning.swap:swap", "List, fund and refund the swaps that pay invoices."),
+        "swap": Entry("lightning.swap:swap", "Show, prepare and refund the swaps that pay invoices."),
         "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),
         "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external cosigners."),
     },
@@ -66,7 +66,7 @@ GROUPS = {
         "descriptor": Entry("wallets:descriptor", "Print the output descriptor for a watch-only wallet."),
     },
     "Backups and emergencies": {
-        "backup": Entry("backup:backup", "Export or verify a wallet's backup."),
+        "backup": Entry("backup:backup", "Show or check a wallet's backup."),
         "drill": Entry("drill:drill", "Check that every share still signs, without spending."),
         "freeze": Entry("freeze:freeze", "Block all spending, on this node or on every node."),
         "thaw": Entry("freeze:thaw", "Lift a freeze on this node."),

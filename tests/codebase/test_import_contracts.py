@@ -1,4 +1,4 @@
-"""The import contracts bite: each is broken once, in a copy of the house."""
+"""The import contracts work: each is broken once, in a copy of the source."""
 
 from __future__ import annotations
 
@@ -21,12 +21,15 @@ PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster",
 FORBIDDEN = {
     "Imports go down only, and taproot, frost and musig2 never meet": ("frost", "import taproot"),
     "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),
-    "policy uses taproot's front door and plain values only": ("policy/verdict", "import taproot.stranger"),
-    "Only the edge of cluster touches the world": ("cluster/messages/codec", "import socket"),
+    "policy uses only taproot's public names and plain values": ("policy/verdict", "import taproot.stranger"),
+    "Only the listed packages do I/O, or read clocks and randomness": (
+        "cluster/messages/codec",
+        "import socket",
+    ),
     "Only taproot and chain know the Bitcoin libraries": ("assent/cli/call", "import wallycore"),
     "Only curve knows libsecp256k1": ("taproot", "import coincurve"),
-    "The rooms of cluster": ("cluster/records/log", "import cluster.machine.turn"),
-    "The coordinator and the devices use nothing of a node, by no way": (
+    "The layers of cluster": ("cluster/records/log", "import cluster.machine.turn"),
+    "The coordinator and the devices import nothing of a node, even indirectly": (
         "cluster/coordinator/jobs",
         "import cluster.judge.judgement",
     ),
@@ -34,17 +37,17 @@ FORBIDDEN = {
         "cluster/audit/ends",
         "import cluster.keys.seed",
     ),
-    "No room and no file is in a circle": ("cluster/node/vault", "import cluster.node.node"),
+    "No import cycles": ("cluster/node/vault", "import cluster.node.node"),
     "A node uses nothing of the coordinator, nor of the devices": (
         "cluster/node/signing",
         "import cluster.devices.client",
     ),
-    "The rooms of policy": ("policy/budget/clock", "import policy.judging.facts"),
+    "The layers of policy": ("policy/budget/clock", "import policy.judging.facts"),
 }
 
 
 @pytest.fixture
-def house(tmp_path: Path) -> Path:
+def tree(tmp_path: Path) -> Path:
     """A copy of the packages and their contracts."""
     place = tmp_path
     for package in PACKAGES:
@@ -56,12 +59,12 @@ def house(tmp_path: Path) -> Path:
     return place
 
 
-def looked_at(house: Path) -> str:
-    """What the contracts say of a house."""
+def lint_imports(tree: Path) -> str:
+    """Run the import linter on a copy of the source."""
     done = subprocess.run(
         [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"],
-        cwd=house,
-        env=dict(os.environ, PYTHONPATH=str(house), NO_COLOR="1"),
+        cwd=tree,
+        env=dict(os.environ, PYTHONPATH=str(tree), NO_COLOR="1"),
         capture_output=True,
         text=True,
         check=False,
@@ -69,17 +72,17 @@ def looked_at(house: Path) -> str:
     return done.stdout + done.stderr
 
 
-def test_every_contract_finds_what_it_forbids(house: Path) -> None:
+def test_every_contract_finds_what_it_forbids(tree: Path) -> None:
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]
     assert {contract["name"] for contract in contracts["contracts"]} == set(FORBIDDEN)
     for module, line in FORBIDDEN.values():
-        path = house / f"{module}.py"
-        with (path if path.exists() else house / module / "__init__.py").open("a", encoding="utf-8") as file:
+        path = tree / f"{module}.py"
+        with (path if path.exists() else tree / module / "__init__.py").open("a", encoding="utf-8") as file:
             file.write(f"\n{line}\n")
-    assert set(re.findall(r"^(.*) BROKEN", looked_at(house), re.MULTILINE)) == set(FORBIDDEN)
+    assert set(re.findall(r"^(.*) BROKEN", lint_imports(tree), re.MULTILINE)) == set(FORBIDDEN)
 
 
-def test_a_folder_without_a_floor_is_found(house: Path) -> None:
-    (house / "cluster" / "attic").mkdir()
-    (house / "cluster" / "attic" / "__init__.py").write_text('"""Nobody said where this belongs."""\n')
-    assert "attic" in looked_at(house)
+def test_a_folder_in_no_layer_is_found(tree: Path) -> None:
+    (tree / "cluster" / "attic").mkdir()
+    (tree / "cluster" / "attic" / "__init__.py").write_text('"""Nobody said where this belongs."""\n')
+    assert "attic" in lint_imports(tree)

@@ -1,0 +1,39 @@
+"""The generated references match the program."""
+
+from pathlib import Path
+
+import pytest
+
+from cluster.process.config import parse_config
+from policy.profile.tree import Fields
+from tools import commands_doc, config_doc, errors_doc, man_page
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = {
+    "assent.1": man_page,
+    "commands.md": commands_doc,
+    "config.md": config_doc,
+    "error-codes.md": errors_doc,
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", PAGES)
+def test_a_generated_page_is_up_to_date(name):
+    assert (ROOT / "docs" / name).read_text(encoding="utf-8") == PAGES[name].page(), "run `make docs`"
+
+
+def test_the_config_reference_lists_exactly_the_keys_that_the_parsers_accept(monkeypatch):
+    accepted, original = {}, Fields.__init__
+
+    def recording(fields, node, known):
+        known = tuple(known)
+        accepted[node.path.partition("[")[0].partition(".")[0]] = set(known)
+        original(fields, node, known)
+
+    monkeypatch.setattr(Fields, "__init__", recording)
+    for section in config_doc.SECTIONS.values():
+        parse_config(
+            f"version: 1\nrole: {section.role}\nname: a\nnetwork: signet\n{section.example}\n", "example"
+        )
+    assert accepted == {name: set(section.keys) for name, section in config_doc.SECTIONS.items()}

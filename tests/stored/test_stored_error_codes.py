@@ -1,0 +1,18 @@
+"""An error code that a release reported stays in use. `releases/error-codes.txt` lists them, and only grows."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tools.errors_doc import all_codes
+
+RELEASED = Path(__file__).with_name("releases") / "error-codes.txt"
+
+
+@pytest.mark.slow
+def test_no_released_code_is_gone_and_every_new_one_is_listed():
+    released, current = set(RELEASED.read_text().split()), all_codes()
+    assert released - current == set(), "programs test for these codes: keep them"
+    assert current - released == set(), f"add these to {RELEASED.name}"
+    assert [code for code in current if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", code)] == []
