@@ -11,10 +11,10 @@ import click
 
 from assent._device.anchors import anchor_advice, anchored, new_anchor
 from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
+from assent._device.profile_files import first_policy, read_profile_files
 from assent._device.roster import read_roster
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import words_table
-from assent.cli.profile_files import first_policy, read_profile_files
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
 from cluster.errors import ConfigError, StateError, UsageError

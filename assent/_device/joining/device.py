@@ -14,7 +14,7 @@ from pathlib import Path
 
 from assent._device.anchors import anchored, new_anchor
 from assent._device.datadir import make_datadir, make_part
-from assent.cli.profile_files import first_policy
+from assent._device.profile_files import first_policy
 from cluster.errors import StateError
 from cluster.joining.participant import Me
 from cluster.joining.plan import Read

@@ -7,11 +7,11 @@ from pathlib import Path
 import click
 
 from assent._device.joining.progress import Progress, forget, kept
+from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline.participant import participant_file, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
-from assent.cli.profile_files import profile_of, read_profile_files
 from cluster.errors import ConfigError, Refused, UsageError, one_line
 from cluster.joining.plan import Plan
 from cluster.joining.retries import tries

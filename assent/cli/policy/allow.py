@@ -9,11 +9,11 @@ from dataclasses import dataclass, replace
 import click
 
 from assent._client.values import duration_s
+from assent._device.profile_files import as_request
 from assent.cli.asking import Sign, ask, owner_of, proven, runs
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.policy.explain import policies_of, policy_for
 from assent.cli.policy.shown import difference
-from assent.cli.profile_files import as_request
 from cluster.admin.pending import (
     AnswerTaken,
     ChangeShown,

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import click
 
+from assent._device.profile_files import as_request, profile_of, read_profile_files
 from assent.cli.asking import ask, ask_node, hex_prefix, proven, runs, understood
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.profile_files import as_request, profile_of, read_profile_files
 from cluster.admin.replies import PolicyShown
 from cluster.admin.reports import (
     DraftShown,

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from assent._device.profile_files import as_request, profile_of, profiles_of, read_profile_files, wall_ms
 from assent.cli.asking import proven, runs
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.policy.allow import policy_allow
@@ -21,7 +22,6 @@ from assent.cli.policy.explain import (
 from assent.cli.policy.lint import TOOLS
 from assent.cli.policy.new import policy_new
 from assent.cli.policy.shown import difference
-from assent.cli.profile_files import as_request, profile_of, profiles_of, read_profile_files, wall_ms
 from cluster.admin.pending import (
     Difference,
     PolicySet,

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common
-from assent.cli.profile_files import profile_of, read_profile_files
 from cluster.errors import ConfigError, UsageError, one_line
 from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.judging.facts import WalletFacts
