@@ -67,7 +67,15 @@ class Process:
 
 
 def _not_running(datadir: DataDir, role: str) -> StateError:
-    command = f"assent {role} run"
+    command = "assent run" if _is_paired_device(datadir) else f"assent {role} run"
     return StateError(
         f"the {role} of {datadir.path} is not running; start it with `{command}`", code="not-running"
     )
+
+
+def _is_paired_device(datadir: DataDir) -> bool:
+    """Return True if `assent start` or `assent join` made the directory, judging by the files beside it."""
+    if datadir.root.name == "coordinator":
+        return DataDir(datadir.root.parent, datadir.network).config_file.exists()
+    anchor = datadir.root / f"{datadir.network}.anchor"
+    return anchor.exists() or datadir.beside("coordinator").config_file.exists()

@@ -7,9 +7,10 @@ import time
 import click
 
 from assent._client.records import book_of, wallet_of
-from assent.cli.asking import proven
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.owner import owner_signer
 from assent.cli.wallets import finished, running_wallet
+from assent.node import Node
 from cluster.admin.facts import addresses_said
 from cluster.admin.replies import AddressesSaid
 from cluster.errors import ConfigError, UsageError
@@ -90,8 +91,8 @@ def _send_used(call: Call, datadir: DataDir, role: str, name: str, used: tuple[i
     if role == "client":
         said = _client_used(datadir, name, used)
     elif role == "node":
-        request = {"do": "use-addresses", "wallet": name, "next_receive": used[0], "next_change": used[1]}
-        said = proven(call, datadir, request, AddressesSaid)
+        node = Node(datadir)
+        said = node.use_addresses(name, *used, owner_signer(call, node))
     else:
         raise ConfigError(f"{datadir.path}: a {role} hears of used addresses from the nodes")
     call.output.talk("Say the same at the other nodes and clients of this wallet.")

@@ -11,11 +11,10 @@ from msgspec.structs import replace
 
 from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_file
 from assent._client.records import book_of, wallet_of
-from assent.cli.asking import ask
 from assent.cli.call import Call, common
 from assent.cli.doctor import store_copy
 from assent.cli.output import words_table
-from cluster.admin.replies import BackupFile, Copied
+from assent.node import Node, process_of
 from cluster.devices.taking import taken
 from cluster.devices.wallet_book import Proposed, WalletBook
 from cluster.errors import ConfigError, UsageError
@@ -103,8 +102,7 @@ def backup_check(call: Call, *, file: Path) -> None:
     else:
         check_copy(file, found, read_backup(backup_file(datadir, wallet.charter.name)[2])[0])
     if role == "node":
-        shown = {"wallet_id": wallet.wallet_id.hex(), "acknowledgement": wallet.acknowledgement.hex()}
-        stage = ask(datadir, {"do": "copy", **shown}, Copied).stage
+        stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
         store_copy(datadir, wallet.wallet_id.hex(), file)
     words = match_words("wallet", found.recovery_data)
     call.output.talk("the copy is whole. The wallet's words, to be compared with every other owner:")
@@ -173,7 +171,7 @@ def backup_file(datadir: DataDir, name: str) -> tuple[str, str, bytes]:
             called = name or next(iter(book.wallets))
             swaps = [] if found.wallet is None else clients_swaps(found.wallet, datadir)
             return called, found.stage, write_backup(clients_backup(party, book, found), found.made_ms, swaps)
-    reply = ask(datadir, {"do": "backup", "wallet": name}, BackupFile)
+    reply = process_of(datadir).backup(name)
     return reply.wallet, reply.stage, reply.file.encode()
 
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import click
 
 from assent._client.sync_progress import SyncProgress
-from assent.cli.asking import ask, runs
 from assent.cli.call import Call, common
+from assent.node import Node
 from chain.source import ChainFault, Reporter
-from cluster.admin.replies import BackupFile, NodeStatus
+from cluster.admin.replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
@@ -104,7 +104,7 @@ def _anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
 
 def _running(datadir: DataDir, config: Config) -> Iterator[Problem]:
     """What only a running node knows."""
-    if not runs(datadir):
+    if not Node(datadir).is_running():
         yield Problem("stopped", "this node does not run: nobody can sign with it", "`assent run`")
         return
     facts = _settled(datadir)
@@ -138,7 +138,7 @@ def _running(datadir: DataDir, config: Config) -> Iterator[Problem]:
 
 def _one_machine(datadir: DataDir, wallet: str) -> Iterator[Problem]:
     """Where the devices meet at an address that leads nowhere else, all of them are here."""
-    file = ask(datadir, {"do": "backup", "wallet": wallet}, BackupFile).file
+    file = Node(datadir).backup(wallet).file
     where = [one.endpoint for one in read_backup(file.encode())[0].read_roster().coordinators]
     if all(endpoint.startswith(_ALONE) for endpoint in where):
         yield Problem(
@@ -167,7 +167,7 @@ def _settled(datadir: DataDir) -> NodeStatus:
     """How the node stands, once its line had time to come up."""
     end = time.monotonic() + CONNECT_S
     while True:
-        facts = ask(datadir, {"do": "status"}, NodeStatus)
+        facts = Node(datadir).status()
         if (
             all(state == LinkState.CONNECTED.value for state in facts.links.values())
             or time.monotonic() > end

@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 import click
+from msgspec.structs import asdict
 
 from assent._device.roster import read_roster
-from assent.cli.asking import ask, ask_node
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
-from cluster.admin.replies import EvidenceShown
+from assent.node import process_of
 from cluster.errors import AuthenticationError, StateError, UsageError, one_line
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
 from cluster.evidence.proof import Evidence, Finding, NotProven, prove
@@ -31,7 +31,7 @@ def evidence() -> None:
 @common
 def evidence_list(call: Call) -> None:
     """List what this running node or coordinator has letters of."""
-    found = ask(call.locate(), {"do": "evidence"}, dict[str, list[EvidenceShown]])["evidence"]
+    found = process_of(call.locate()).evidence()
     rows = [f"{one.id}  {one.code}  {one.role} {one.about}" for one in found]
     call.output.give({"evidence": found}, "\n".join(rows) or "nothing is proven of anybody")
 
@@ -41,9 +41,9 @@ def evidence_list(call: Call) -> None:
 @click.argument("id_", metavar="ID")
 def evidence_show(call: Call, *, id_: str) -> None:
     """Show one piece of evidence, and what it proves."""
-    reply = ask_node(call.locate(), {"do": "evidence", "id": _id(id_)})
-    proof = _read(str(reply["file"]).encode(), "the evidence")
-    facts: dict[str, object] = {key: value for key, value in reply.items() if key != "file"}
+    reply = process_of(call.locate()).evidence_file(_id(id_))
+    proof = _read(reply.file.encode(), "the evidence")
+    facts: dict[str, object] = {key: value for key, value in asdict(reply).items() if key != "file"}
     try:
         finding = prove(proof)
     except NotProven as doubt:
@@ -63,9 +63,9 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
 
     It holds the request, the wallet's public data and the roster: whoever reads it learns every address.
     """
-    reply = ask_node(call.locate(), {"do": "evidence", "id": _id(id_)})
-    write_public(out, str(reply["file"]).encode(), replace=False)
-    facts = {key: value for key, value in reply.items() if key != "file"}
+    reply = process_of(call.locate()).evidence_file(_id(id_))
+    write_public(out, reply.file.encode(), replace=False)
+    facts = {key: value for key, value in asdict(reply).items() if key != "file"}
     call.output.talk("whoever reads it learns every address of the wallet")
     call.output.give({**facts, "file": str(out)}, str(out))
 

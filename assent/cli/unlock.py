@@ -7,10 +7,10 @@ import os
 import click
 
 from assent._client.values import duration_s
-from assent.cli.asking import ask_node, owner_of
 from assent.cli.call import Call, common, passphrase_options
-from cluster.admin.proofs import proof_of
-from cluster.admin.sessions import LONGEST_MS, token_digest
+from assent.cli.owner import owner_signer
+from assent.node import Node
+from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
 from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
 
@@ -33,15 +33,8 @@ def unlock(call: Call, *, life: str) -> None:
         raise UsageError("this unlocks a terminal, and there is none: scripts use --passphrase-file")
     if life_ms > LONGEST_MS:
         raise UsageError("--for: an hour at most")
-    challenge = ask_node(datadir, {"do": "session-challenge"})["challenge"]
-    token = os.urandom(TOKEN_BYTES)
-    request = {
-        "do": "unlock",
-        "digest": token_digest(token).hex(),
-        "life_ms": life_ms,
-        "challenge": challenge,
-    }
-    ask_node(datadir, proof_of(request, owner_of(call, datadir)))
+    node, token = Node(datadir), os.urandom(TOKEN_BYTES)
+    node.unlock(token, life_ms, owner_signer(call, node))
     keep_token(path, token)
     pays = datadir.beside("client").config_file.exists()
     may = "ask for payments" if pays else "say yes to payments, where the policy takes that,"
@@ -53,7 +46,7 @@ def unlock(call: Call, *, life: str) -> None:
 def lock(call: Call) -> None:
     """Lock every unlocked terminal of this device."""
     datadir = call.locate()
-    ask_node(datadir, {"do": "lock"})
+    Node(datadir).lock()
     path = token_file(datadir)
     if path is not None:
         path.unlink(missing_ok=True)

@@ -8,7 +8,7 @@ import click
 from msgspec.structs import replace
 
 from assent.cli.call import Call, common
-from cluster.admin.replies import NodeWallet, WalletShown
+from cluster.admin.replies import WalletShown
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 
@@ -30,11 +30,9 @@ def wallets(call: Call) -> None:
 
 def wallets_of(datadir: DataDir) -> Sequence[WalletShown]:
     """The wallets of a running node or coordinator."""
-    from assent.cli.asking import ask
+    from assent.node import process_of
 
-    if read_config(datadir).role == "node":
-        return ask(datadir, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
-    return ask(datadir, {"do": "wallets"}, dict[str, list[WalletShown]])["wallets"]
+    return process_of(datadir).wallets()
 
 
 def _on_record(datadir: DataDir, role: str) -> list[WalletShown]:

@@ -9,10 +9,10 @@ import click
 
 from assent._client.records import book_of, wallet_of
 from assent._client.values import duration_s
-from assent.cli.asking import ask
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets, wallets_of
-from cluster.admin.replies import BackupFile, WalletShown
+from assent.node import process_of
+from cluster.admin.replies import WalletShown
 from cluster.devices.charter_text import Template
 from cluster.errors import ConfigError, Refused, StateError, UsageError
 from cluster.messages.states import Stage
@@ -64,7 +64,7 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
         raise StateError(
             f"wallet {found.name} is not finished: no address before every owner has confirmed a copy"
         )
-    file = ask(datadir, {"do": "backup", "wallet": found.name}, BackupFile).file
+    file = process_of(datadir).backup(found.name).file
     return found, *read_backup(file.encode())
 
 

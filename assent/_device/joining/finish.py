@@ -16,17 +16,14 @@ from assent._client.records import book_of
 from assent._client.session import ClientSession
 from assent._device.joining.device import Device
 from assent._device.processes import in_background
-from assent.cli.asking import ask, ask_node, runs
 from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
 from assent.cli.keygen import make_wallet
 from assent.cli.wallet_list import wallets_of
+from assent.node import Node
 from cluster.admin.pending import (
-    Matter,
     WalletProposed,
 )
-from cluster.admin.proofs import proof_of
-from cluster.admin.replies import BackupFile, Copied
 from cluster.errors import ClusterError, Refused, StateError, Waiting
 from cluster.joining.plan import Read
 from cluster.joining.retries import MOST_TRIES, tries
@@ -62,7 +59,7 @@ def finished(call: Call, device: Device, read: Read, *, proposes: bool) -> Made:
 
     `proposes`: this is the first device, whose client asks the nodes for the key.
     """
-    if not runs(device.datadir):
+    if not Node(device.datadir).is_running():
         call.output.talk("starting this device's processes...")
         in_background(device.datadir, device.passphrase)
     call.output.talk("making the key; each device that is on does its part by itself")
@@ -120,24 +117,21 @@ def _owners_part(device: Device, read: Read) -> Path:
     _wait(lambda: not _agreed(device, ours) and bool(_stage(device, ours)), "the key")
     name = read.charter.name
     file = device.datadir.backup_dir / f"{name}.json"
-    write_private(file, ask(device.datadir, {"do": "backup", "wallet": name}, BackupFile).file.encode())
+    write_private(file, Node(device.datadir).backup(name).file.encode())
     wallet = read_backup_file(file)[1]
-    shown = {"wallet_id": wallet.wallet_id.hex(), "acknowledgement": wallet.acknowledgement.hex()}
-    ask(device.datadir, {"do": "copy", **shown}, Copied)
+    Node(device.datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement)
     _wait(lambda: _stage(device, ours) == Stage.COMPLETE, "the other devices' copies")
     return file
 
 
 def _agreed(device: Device, ours: Ours) -> bool:
     """Say yes if the node asks about one of these wallets; whether it did."""
-    waiting = ask(device.datadir, {"do": "pending"}, dict[str, list[Matter]])["pending"]
+    waiting = Node(device.datadir).pending()
     asked = {one.id for one in waiting if isinstance(one, WalletProposed)} & {
         subject.hex() for subject in ours
     }
     for subject in asked:
-        challenge = ask_node(device.datadir, {"do": "challenge"})["challenge"]
-        answer = {"do": "answer", "id": subject, "yes": True, "number": "", "challenge": challenge}
-        ask_node(device.datadir, proof_of(answer, device.seed.keys(device.datadir.network).identity().sign))
+        Node(device.datadir).approve(subject, device.seed.keys(device.datadir.network).identity().sign)
     return bool(asked)
 
 

@@ -6,12 +6,12 @@ import time
 
 import click
 
-from assent.cli.asking import hex_prefix
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import drill as drills
 from assent.cli.offline import pairing_relay as table
 from assent.cli.offline.relay import post
 from assent.cli.offline.transfer import Giving, give, giving_options
+from assent.cli.owner import hex_prefix
 from cluster.errors import Misbehaviour, UsageError
 from cluster.messages.kinds import NO_ID
 from cluster.messages.offline import BundleAsk, BundleTold, Outcome

@@ -7,11 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from assent._device.joining.progress import Invited, kept
-from assent.cli.asking import ask
 from assent.cli.call import Call
 from assent.cli.joining.pairing import ANSWER_S, connected, own_end
 from assent.cli.offline.transfer import Giving, give
-from cluster.admin.replies import CoordinatorStatus
+from assent.node import Coordinator
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard, Said, read_said
@@ -99,7 +98,7 @@ def _await_proposal(call: Call, datadir: DataDir) -> None:
     end = time.monotonic() + START_S
     while time.monotonic() < end:
         with suppress(ClusterError):
-            if ask(datadir.beside("coordinator"), {"do": "status"}, CoordinatorStatus).wallets:
+            if Coordinator(datadir.beside("coordinator")).status().wallets:
                 return
         time.sleep(0.2)
     raise Waiting("no key was proposed yet: give `assent start` again, and then `assent offline export`")

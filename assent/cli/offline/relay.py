@@ -10,14 +10,13 @@ from dataclasses import dataclass
 from functools import partial
 
 from assent._client.session import ClientSession
-from assent.cli.asking import ask
 from assent.cli.call import Call
 from assent.cli.client import as_client
 from assent.cli.wallet_list import wallets_of
 from assent.cli.wallets import shown_wallet
-from cluster.admin.bundles import BundleJobStatus
+from assent.node import Node
 from cluster.errors import ConfigError, PeerError
-from cluster.messages.codec import decode, encode
+from cluster.messages.codec import decode
 from cluster.messages.offline import BundleAsk, BundleTold
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
@@ -46,7 +45,7 @@ def post(call: Call) -> Iterator[Post]:
     datadir = call.locate()
     role = read_config(datadir).role
     if role == "node":
-        roster = decode(bytes.fromhex(ask(datadir, {"do": "roster"}, dict[str, str])["roster"]), Roster)
+        roster = Node(datadir).roster()
         yield Post(datadir, roster, partial(_by_node, datadir), partial(_wallets_of_node, datadir))
     elif role == "client":
         with as_client(call) as client:
@@ -59,11 +58,11 @@ def post(call: Call) -> Iterator[Post]:
 
 
 def _by_node(datadir: DataDir, asked: BundleAsk) -> BundleTold:
-    stands = ask(datadir, {"do": "bundle-ask", "ask": encode(asked).hex()}, BundleJobStatus)
+    stands = Node(datadir).start_bundle_job(asked)
     end = time.monotonic() + PATIENCE_S
     while not stands.is_done and time.monotonic() < end:
         time.sleep(0.05)
-        stands = ask(datadir, {"do": "bundle-told", "errand": stands.errand}, BundleJobStatus)
+        stands = Node(datadir).bundle_job(stands)
     if not stands.told:
         raise PeerError(_SILENT)
     return decode(bytes.fromhex(stands.told), BundleTold)
