@@ -1,5 +1,5 @@
-"""Each node's own judgement: facts in, a verdict with reasons out.
+"""The policy engine: judges a spend from given facts and returns a verdict with reasons.
 
-This package decides and explains; it never asks, stores, sends or looks at a clock. What is true (the spend, the
-wallet, the owner's answer, the budgets, the time) is an argument, and what must be remembered is in the answer.
+This package does no I/O and reads no clock. The spend, the wallet, the owner's reply, the budgets and the time
+are arguments, and anything that the caller must store is part of the result.
 """

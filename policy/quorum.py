@@ -1,4 +1,4 @@
-"""What an approval demands of those who sign together, and whether a quorum keeps it."""
+"""The conditions that an approval places on the signing quorum, and their check."""
 
 from __future__ import annotations
 
@@ -7,30 +7,31 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 MAX_SETS = 2
-"""The most sets of `never_only`, and the most roles with policies, that one tier may state."""
+"""The maximum number of `never_only` sets, and of roles under `policies`, in one tier."""
 
 MAX_ROLES = 7
-"""The most roles that one tier may demand, or a set may hold."""
+"""The maximum number of roles that one tier may require, or one `never_only` set may contain."""
 
 MAX_TOLD_ROLES, MAX_TOLD_SETS = 16, 4
-"""What a verdict can tell of roles, and of sets or roles with policies, where several tiers or profiles demand some."""
+"""The maximum numbers of roles, and of sets or pinned roles, that fit in a verdict once all tiers are combined."""
 
 MAX_DIGESTS = 4
-"""The most policies that a tier may accept of one role."""
+"""The maximum number of policy digests that a tier may accept for one role."""
 
 
 class Seat(Struct, frozen=True):
-    """One signer of a quorum: its role, and the digest (32 bytes) of the policy under which it assented."""
+    """One signer in a quorum: its role, and the 32-byte digest of the policy under which it approved."""
 
     role: str
     policy_digest: bytes
 
 
 class Conditions(Struct, frozen=True):
-    """What an approval demands of the quorum.
+    """The requirements that an approval places on the quorum.
 
-    At least `need_nodes` signers; all of `roles` among them; never only roles of one of the sets of `never_only`;
-    and of each role of `policies` that signs, one of the digests given with it.
+    The quorum needs at least `need_nodes` signers and must include all `roles`. It must not consist only of
+    roles from one `never_only` set. A signer whose role is in `policies` must use one of the policy digests
+    listed for that role.
     """
 
     need_nodes: int
@@ -39,7 +40,7 @@ class Conditions(Struct, frozen=True):
     policies: tuple[tuple[str, frozenset[bytes]], ...] = ()
 
     def with_these(self, other: Conditions) -> Conditions:
-        """Both at once."""
+        """Return conditions that require both these and `other`."""
         return Conditions(
             max(self.need_nodes, other.need_nodes),
             tuple(dict.fromkeys((*self.roles, *other.roles))),
@@ -49,26 +50,29 @@ class Conditions(Struct, frozen=True):
 
     @property
     def too_many(self) -> bool:
-        """Whether these are more than a verdict can tell."""
+        """True if these conditions exceed what a verdict can carry."""
         return (
             len(self.roles) > MAX_TOLD_ROLES or max(len(self.never_only), len(self.policies)) > MAX_TOLD_SETS
         )
 
     def faults(self, quorum: Sequence[Seat]) -> Iterator[tuple[str, str]]:
-        """What a quorum lacks: a tag and the words, each."""
+        """Yield a (tag, text) pair for each condition that `quorum` violates."""
         roles = {seat.role for seat in quorum}
         if len(quorum) < self.need_nodes:
             yield "policy-quorum-nodes", f"{len(quorum)} nodes, and {self.need_nodes} are needed"
         for role in self.roles:
             if role not in roles:
-                yield "policy-quorum-roles", f"nobody with role {role}"
+                yield "policy-quorum-roles", f"no signer has role {role}"
         for never in self.never_only:
-            if roles <= never | {""}:  # a node whose role is not known is not a way around it
+            if roles <= never | {""}:  # a node with an unknown role must not bypass the rule
                 yield "policy-quorum-never", f"never only {' and '.join(sorted(never))}"
         for role, digests in self.policies:
             if any(seat.role == role and seat.policy_digest not in digests for seat in quorum):
-                yield "policy-quorum-policy", f"{role} assented under a policy that is not one of those named"
+                yield (
+                    "policy-quorum-policy",
+                    f"{role} approved under a policy that is not listed for that role",
+                )
 
 
 NO_DEMANDS = Conditions(0)
-"""Asks nothing of the quorum."""
+"""Conditions that any quorum meets."""

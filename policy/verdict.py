@@ -1,4 +1,4 @@
-"""A node's judgement: four outcomes in a lattice, each with its reasons in words."""
+"""The result of judging a spend: one of four ordered outcomes, with its reasons."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from policy.quorum import Conditions
 
 
 class Outcome(IntEnum):
-    """From mildest to strictest; the strictest of several wins, which is what `max` says."""
+    """The outcomes, ordered from most permissive to strictest, so that `max` picks the one that wins."""
 
     APPROVE = 0
     ASK = 1
@@ -21,12 +21,14 @@ class Outcome(IntEnum):
 
 
 def strictest(outcomes: Iterable[Outcome]) -> Outcome:
-    """The outcome of several; of none at all it is a refusal, because nothing said yes."""
+    """Return the strictest outcome, or REFUSE if there are none, because then nothing approved the spend."""
     return max(outcomes, default=Outcome.REFUSE)
 
 
 class Reason(Struct, frozen=True):
-    """Why: the registered tag, the line of the profile (0 when a default speaks), the words, and what it leads to."""
+    """One reason for an outcome. `tag` is a registered tag; `line` is the profile's line, or 0 for a built-in
+    default.
+    """
 
     tag: str
     line: int
@@ -37,12 +39,12 @@ class Reason(Struct, frozen=True):
 class Judgement(Struct, frozen=True):
     """One node's judgement of one spend under one profile.
 
-    `reasons` holds all of them, strictest first. `booking` is what a partial signature must book, in the same step;
-    None when it is not approved. `question` is what the owner is asked, in words; empty unless the owner's answer
-    is wanted. `asks_owner` and `asks_people` say whose yes is missing, `number` whether the owner's must come with
-    the number the asking device shows, `unlocked` whether it may come without the passphrase. `wait_until_ms`, on the
-    policy clock, is when to judge again. `notices` are what the owner is to be told, and `freezes` says that this
-    wallet is to be frozen here, in the same step.
+    `reasons` lists all reasons, strictest first. `booking` must be stored atomically with the partial
+    signature; it is None unless the spend is approved. `question` describes the spend to the owner, and is
+    empty unless the owner must reply. `asks_owner` and `asks_people` name the missing approvals. `number` is
+    True if the owner must also enter the number shown on the requesting device, and `unlocked` if the owner may
+    approve without the passphrase. `wait_until_ms` is the policy time at which to judge again. `notices` are
+    notifications for the owner. If `freezes` is True, this node must freeze the wallet in the same commit.
     """
 
     outcome: Outcome
@@ -61,5 +63,5 @@ class Judgement(Struct, frozen=True):
 
     @property
     def codes(self) -> tuple[str, ...]:
-        """The tags that led to the outcome, each once; these may be told to others, the words may not."""
+        """The distinct tags behind the outcome. Tags may be sent to other parties; the reasons' texts may not."""
         return tuple(dict.fromkeys(r.tag for r in self.reasons if r.outcome is self.outcome))

@@ -1,1 +1,1 @@
-"""Profiles and verdicts in words, and the reference of the policy language."""
+"""Plain-language explanations of profiles and verdicts, and the policy language reference."""

@@ -1,7 +1,7 @@
-"""What would change a verdict: for every tag, what its owner, the client or time would have to do.
+"""Advice for each tag on what would change a verdict.
 
-Advice is for the owner's eyes alone, as reasons are. It never says that a rule should be loosened, only which rule it
-is; and it promises nothing: whatever it names is judged again, with all other rules.
+Like reasons, advice is shown only to the node's owner. It points to the rule involved without recommending that
+it be loosened. It guarantees nothing, since a changed spend is judged again under all rules.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ Advise = Callable[[Look], str]
 
 
 def advice(reason: Reason, profile: Profile, facts: Facts) -> str:
-    """What would change this reason; "" where nothing stands in the way."""
+    """Return what would resolve `reason`. Never raises."""
     try:
         return ADVICE[reason.tag](Look(reason, layer_of(reason, profile) or profile, facts))
     except Exception as fault:
-        return f"it cannot be said ({type(fault).__name__})"
+        return f"no advice is available ({type(error).__name__})"
 
 
-def _say(text: str) -> Advise:
+def _fixed(text: str) -> Advise:
     return lambda look: text
 
 
@@ -47,7 +47,7 @@ def _set(setting: Setting[int], other: str = "") -> Advise:
 
 
 def _less(setting: Setting[int], what: str, amount: Callable[[Facts], int]) -> Advise:
-    """At most the limit: so much less than now."""
+    """Build advice that states the limit and how far the spend exceeds it."""
 
     def advise(look: Look) -> str:
         limit = look.profile.value(setting) or 0
@@ -59,7 +59,7 @@ def _less(setting: Setting[int], what: str, amount: Callable[[Facts], int]) -> A
 def _chain(setting: Setting[int], other: str) -> Advise:
     def advise(look: Look) -> str:
         if look.facts.chain is None:
-            return f"name a source of the chain (`chain` in config.yaml), or take {setting.key} out"
+            return f"configure a chain backend (`chain` in config.yaml), or remove {setting.key}"
         return f"{other}, or {look.setting(setting)}"
 
     return advise
@@ -76,15 +76,15 @@ def _dust(look: Look) -> str:
 
 
 def _velocity(look: Look) -> str:
-    """How much still fits, when there is room again, and which line says so."""
+    """Return how much budget is left, when more frees up, and which line sets the limit."""
     rule = next((r for r in look.profile.velocity or () if r.line == look.reason.line), None)
     if rule is None or look.facts.clock is None or look.facts.book is None:
-        return look.blind or "a node with a record of what it signed"
+        return look.blind or "use a node that has a record of what it signed"
     key = look.reason.tag.removeprefix("policy-velocity-")
-    return _room(look, rule, key)
+    return _budget_advice(look, rule, key)
 
 
-def _room(look: Look, rule: Velocity, key: str) -> str:
+def _budget_advice(look: Look, rule: Velocity, key: str) -> str:
     assert look.facts.clock is not None
     assert look.facts.book is not None
     measure = next(measure for measure in MEASURES if measure.key == key)
@@ -108,7 +108,7 @@ def _scope(rule: Velocity, facts: Facts) -> Scope:
 
 def _fits(budget: Budget) -> str:
     if budget.full:
-        return "nothing more fits now"
+        return "no budget is left now"
     match budget.measure.key:
         case "sum":
             return f"at most {sats(budget.left)} now, fee included"
@@ -124,25 +124,25 @@ def _when(budget: Budget) -> str:
     if not budget.used and not budget.exhausted:
         return ""
     if budget.more_ms is None:
-        return " (nothing ever comes back)"
-    return f"; room again in {remaining(max(1, budget.more_ms))}"
+        return " (the budget never resets)"
+    return f"; budget frees up in {remaining(max(1, budget.more_ms))}"
 
 
-# Tiers, and the people and times that they ask for.
+# Tiers, approvals and delays.
 
 
 def _condition(look: Look) -> str:
-    """What the spend, or the tier's condition, would have to be."""
+    """Return what the spend must satisfy to meet the tier's condition."""
     clause, tier = look.clause, look.tier
     if clause is None or tier is None:
-        return "another spend, or another condition there"
+        return "change the spend, or change that condition"
     words = CONDITION_WORDS[clause.key](clause.value, look.profile.zone)
     condition = CONDITIONS[clause.key]
     if "chain" in condition.source and look.facts.chain is None:
-        return f"name a source of the chain (`chain` in config.yaml), or take `{clause.key}` out (line {clause.line})"
+        return f"configure a chain backend (`chain` in config.yaml), or remove `{clause.key}` (line {clause.line})"
     if "clock" in condition.source and look.blind:
         return look.blind
-    verb = "is allowed" if clause in tier.limits else "fits"
+    verb = "allows it" if clause in tier.limits else "matches"
     return f"tier `{tier.name}` {verb} if {words}{_nearer(clause, look.facts)} (line {clause.line})"
 
 
@@ -154,45 +154,47 @@ _AMOUNTS: dict[str, Callable[[Facts], int]] = {
 
 
 def _nearer(clause: Clause, facts: Facts) -> str:
-    """How much less it would have to be."""
+    """Return a suffix that says by how much the spend exceeds an amount condition, or ""."""
     measure = _AMOUNTS.get(clause.key)
     if measure is None or not isinstance(clause.value, int):
         return ""
-    return f": {sats(measure(facts) - clause.value)} less than it is"
+    return f": {sats(measure(facts) - clause.value)} less than now"
 
 
 def _deny(look: Look) -> str:
     rule = next((rule for rule in look.profile.deny if rule.line == look.reason.line), None)
     name = "that rule" if rule is None else f"rule `{rule.name}`"
-    spared = ""
+    exemption = ""
     if rule is not None and rule.unless:
         words = listed([CONDITION_WORDS[c.key](c.value, look.profile.zone) for c in rule.unless])
-        spared = f"it is spared if {words}; else "
-    return f"{spared}nothing overrides {name}: only another spend, or a policy without it (line {look.reason.line})"
+        exemption = f"it is exempt if {words}; otherwise "
+    return (
+        f"{exemption}nothing overrides {name}: change the spend, or remove the rule (line {look.reason.line})"
+    )
 
 
 def _people(look: Look) -> str:
     tier = look.tier
     if tier is None or tier.then.ask is None:
-        return "a yes of those people"
+        return "approval by the required approvers"
     ask = tier.then.ask
     lacking = missing(ask.people, approvers(look.facts, ask.within_ms))
-    whoever = (
-        f" (a yes of {look.facts.initiator_person} does not count: they ask)"
+    requester = (
+        f" ({look.facts.initiator_person} made the request and does not count)"
         if look.facts.initiator_person
         else ""
     )
-    asked = people_words(ask.people) if ask.people.groups else "those people"
-    stands = f"; so far {listed(lacking)}" if lacking else ""
-    return f"a yes of {asked}{stands}{whoever}"
+    asked = people_words(ask.people) if ask.people.groups else "the required approvers"
+    progress = f"; so far {listed(lacking)}" if lacking else ""
+    return f"approval by {asked}{progress}{requester}"
 
 
 def _distinct(look: Look) -> str:
     tier = look.tier
     if tier is None or tier.then.ask is None:
-        return "a yes of more people"
+        return "more approvals"
     more = max(1, tier.then.ask.distinct - len(approvers(look.facts, tier.then.ask.within_ms)))
-    return f"a yes of {more} more {'person' if more == 1 else 'people'}, none of them whoever asks"
+    return f"approval by {more} more {'person' if more == 1 else 'people'}, other than the requester"
 
 
 def _wait(look: Look) -> str:
@@ -202,15 +204,13 @@ def _wait(look: Look) -> str:
     since_ms = look.facts.waiting_since_ms
     left_ms = tier.then.wait.delay_ms - (0 if since_ms is None else clock.now_ms - since_ms)
     if left_ms <= 0:
-        return look.blind or "ask again"
+        return look.blind or "repeat the request"
     return f"wait {remaining(left_ms)}; all checks run again then"
 
 
 def _nodes(look: Look) -> str:
     wallet = look.facts.wallet
-    return (
-        f"more nodes to sign together (the wallet has {wallet.n}), or fewer demanded by the tier's `quorum`"
-    )
+    return f"have more nodes sign (the wallet has {wallet.n}), or lower `nodes` in the tier's `quorum`"
 
 
 def _roles(look: Look) -> str:
@@ -220,125 +220,121 @@ def _roles(look: Look) -> str:
 
 
 def _chosen(look: Look) -> str:
-    word = "freezes" if look.reason.tag == tags.FREEZE else "decides"
+    verb = "freezes the wallet" if look.reason.tag == tags.FREEZE else "refuses it"
     tier = look.tier
     name = "that tier" if tier is None else f"tier `{tier.name}`"
-    return f"{name} {word} so (line {look.reason.line}): another spend, or another `then` there"
+    return f"{name} {verb} (line {look.reason.line}): change the spend, or change its `then`"
 
 
 def _unless(look: Look) -> str:
     tier = look.tier
     if tier is None:
-        return "another spend"
+        return "change the spend"
     words = listed([CONDITION_WORDS[c.key](c.value, look.profile.zone) for c in tier.unless])
-    return f"tier `{tier.name}` fits once this does not hold: {words} (line {look.reason.line})"
+    return f"tier `{tier.name}` matches once this does not hold: {words} (line {look.reason.line})"
 
 
-_PSBT = "ask anew with a PSBT in which this is right"
-_OFFER = "ask anew with an offer that `assent swap offer` has proven"
-_SAID = "nothing takes that no back but who said it; ask anew once they agree"
+_PSBT = "retry with a corrected PSBT"
+_OFFER = "retry with an offer that `assent swap offer` has verified"
+_REJECTED = "only the approver who rejected it can withdraw that; retry once they agree"
 ADVICE: dict[str, Advise] = {
-    "policy-wallet-known": _say("finish the wallet's key generation at this node"),
-    "policy-booking": _say("a node that has a clock, and a spend that has coins"),
-    "policy-network": lambda look: (
-        f"a policy for {look.facts.wallet.network.value}, and a spend of that network"
-    ),
-    "policy-prevouts": _say("ask anew with a PSBT that holds the amount and script of every coin"),
-    "policy-coins-ours": _say("ask anew with this wallet's own coins alone"),
-    "policy-coins-once": _say(_PSBT),
-    "policy-sums": _say(_PSBT),
-    "policy-sighash": _say("ask anew with SIGHASH_DEFAULT or SIGHASH_ALL on every input"),
-    "policy-annex": _say("ask anew without the annex"),
-    "policy-version": _set(s.MAX_VERSION, "ask anew with transaction version 2"),
-    "policy-locktime": _set(s.MAX_LOCKTIME_HEIGHT, "ask anew with an earlier locktime, or wait for it"),
-    "policy-sequence": _say("ask anew with sequences that are final or say replaceable (0xfffffffd)"),
+    "policy-wallet-known": _fixed("finish the wallet's key generation at this node"),
+    "policy-booking": _fixed("use a node that has a clock, and a spend that has inputs"),
+    "policy-network": lambda look: f"use a policy and a spend for {look.facts.wallet.network.value}",
+    "policy-prevouts": _fixed("retry with a PSBT that has the amount and script of every input"),
+    "policy-coins-ours": _fixed("retry with only this wallet's coins"),
+    "policy-coins-once": _fixed(_PSBT),
+    "policy-sums": _fixed(_PSBT),
+    "policy-sighash": _fixed("retry with SIGHASH_DEFAULT or SIGHASH_ALL on every input"),
+    "policy-annex": _fixed("retry without the annex"),
+    "policy-version": _set(s.MAX_VERSION, "retry with transaction version 2"),
+    "policy-locktime": _set(s.MAX_LOCKTIME_HEIGHT, "retry with an earlier locktime, or wait for it"),
+    "policy-sequence": _fixed("retry with final or RBF (0xfffffffd) sequences"),
     "policy-dust": _dust,
-    "policy-burn": _say("ask anew with no amount on that output"),
+    "policy-burn": _fixed("retry with a zero amount on that output"),
     "policy-inputs": _set(s.MAX_INPUTS, "use fewer coins"),
     "policy-outputs": _set(s.MAX_OUTPUTS, "pay in several transactions"),
     "policy-size": _set(s.MAX_VSIZE, "use fewer coins and outputs"),
-    "policy-change": _say("ask anew with change on an address of this wallet"),
-    "policy-change-gap": _say("ask anew with change on the next unused address"),
-    "policy-frozen": _say(
-        "the owner thaws the wallet (`assent thaw`), or what others froze runs out; a rescue goes through"
+    "policy-change": _fixed("retry with change to an address of this wallet"),
+    "policy-change-gap": _fixed("retry with change to the next unused address"),
+    "policy-frozen": _fixed(
+        "run `assent thaw`, or wait for another party's freeze to expire; a rescue is still allowed"
     ),
-    "policy-receive-only": lambda look: f"a policy that is not receive-only (line {look.reason.line})",
-    "policy-leaf": _say("name that leaf in `leaves`, if this node is meant to sign by it"),
-    "policy-coin-frozen": _say("use other coins, or take this one out of `coins.frozen`"),
-    "policy-fee-max": _less(s.FEE_MAX, "a fee of", lambda facts: facts.spend.fee_sats),
+    "policy-receive-only": lambda look: f"set a policy that is not receive-only (line {look.reason.line})",
+    "policy-leaf": _fixed("add that leaf to `leaves`, if this node should sign with it"),
+    "policy-coin-frozen": _fixed("use other coins, or remove this one from `coins.frozen`"),
+    "policy-fee-max": _less(s.FEE_MAX, "pay a fee of", lambda facts: facts.spend.fee_sats),
     "policy-fee-min": lambda look: (
-        f"a fee of at least {sats(look.profile.value(s.FEE_MIN) or 0)}, or {look.setting(s.FEE_MIN)}"
+        f"pay a fee of at least {sats(look.profile.value(s.FEE_MIN) or 0)}, or {look.setting(s.FEE_MIN)}"
     ),
-    "policy-fee-rate-max": _set(s.FEE_MAX_RATE, "a lower fee"),
-    "policy-fee-rate-min": _set(s.FEE_MIN_RATE, "a higher fee"),
-    "policy-fee-share": _set(s.FEE_MAX_SHARE, "a lower fee, or a larger payment"),
+    "policy-fee-rate-max": _set(s.FEE_MAX_RATE, "pay a lower fee"),
+    "policy-fee-rate-min": _set(s.FEE_MIN_RATE, "pay a higher fee"),
+    "policy-fee-share": _set(s.FEE_MAX_SHARE, "pay a lower fee or a larger amount"),
     "policy-amount-sent": _less(s.AMOUNT_SENT, "send", lambda facts: facts.spend.sent_sats),
-    "policy-amount-total": _less(s.AMOUNT_TOTAL, "let there leave", lambda facts: facts.leaving_sats),
-    "policy-amount-output": _set(s.AMOUNT_OUTPUT, "a smaller payment to each"),
-    "policy-amount-share": _chain(s.AMOUNT_SHARE, "a smaller payment"),
-    "policy-amount-keep": _chain(s.AMOUNT_KEEP, "a smaller payment"),
+    "policy-amount-total": _less(s.AMOUNT_TOTAL, "spend, fee included,", lambda facts: facts.leaving_sats),
+    "policy-amount-output": _set(s.AMOUNT_OUTPUT, "pay less per output"),
+    "policy-amount-share": _chain(s.AMOUNT_SHARE, "pay less"),
+    "policy-amount-keep": _chain(s.AMOUNT_KEEP, "pay less"),
     "policy-velocity-sum": _velocity,
     "policy-velocity-count": _velocity,
     "policy-velocity-fees": _velocity,
     "policy-velocity-recipients": _velocity,
     "policy-blocks-between": _chain(s.MIN_BLOCKS, "wait for more blocks"),
-    "policy-intent": _say(
+    "policy-intent": _fixed(
         "sign an intent on the client device first (`assent intent`), and send it with the request"
     ),
-    "policy-intent-device": _say("sign the intent on a device that the policy names"),
-    "policy-intent-match": _say("ask for exactly what was intended, or sign a new intent"),
-    "policy-intent-fee": _say("a lower fee, or a new intent with a higher one"),
-    "policy-intent-coin": _say("use the coin that the intent names, or sign a new intent"),
+    "policy-intent-device": _fixed("sign the intent on a device that the policy names"),
+    "policy-intent-match": _fixed("request exactly the payments in the intent, or sign a new intent"),
+    "policy-intent-fee": _fixed("pay a lower fee, or sign a new intent that allows a higher one"),
+    "policy-intent-coin": _fixed("use the coin that the intent names, or sign a new intent"),
     "policy-intent-expired": lambda look: look.blind or "sign a new intent",
-    "policy-intent-spent": _say("sign a new intent: each is good for one spend"),
+    "policy-intent-spent": _fixed("sign a new intent: each is valid for one spend"),
     tags.DENY: _deny,
-    tags.NO_TIER: _say("a policy with a tier for it"),
+    tags.NO_TIER: _fixed("add a tier for this spend to the policy"),
     tags.UNLESS: _unless,
     tags.TIER: _chosen,
     tags.FREEZE: _chosen,
-    tags.ASK: _say("a yes of the owner (`assent approve`)"),
-    tags.ASK_NUMBER: _say(
-        "a yes of the owner with the number that the asking device shows (`assent approve --number`)"
+    tags.ASK: _fixed("the owner's approval (`assent approve`)"),
+    tags.ASK_NUMBER: _fixed(
+        "the owner's approval with the number shown on the requesting device (`assent approve --number`)"
     ),
     tags.ASK_PEOPLE: _people,
     tags.ASK_DISTINCT: _distinct,
-    tags.OWNER_NO: _say("the owner takes the no back (`assent approve`), while the request is open"),
-    tags.PERSON_NO: _say(_SAID),
+    tags.OWNER_NO: _fixed("the owner can still approve (`assent approve`) while the request is open"),
+    tags.PERSON_NO: _fixed(_REJECTED),
     tags.WAIT: _wait,
-    tags.WAIT_EXPIRED: _say(
-        "ask anew with another spend of the same payments, which waits from the beginning"
-    ),
-    tags.WAIT_CANCELLED: _say(_SAID),
-    tags.GRANT: _say("a grant of the owner's for exactly whom it pays (`assent grant`)"),
-    tags.GRANT_SUM: _say(
-        "pay no more than is left of the grant, or a new grant of the owner's (`assent grant`)"
-    ),
-    tags.GRANT_COUNT: _say("a new grant of the owner's (`assent grant`): this one has no payment left here"),
-    tags.GRANT_EXPIRED: lambda look: look.blind or "a new grant of the owner's (`assent grant`)",
+    tags.WAIT_EXPIRED: _fixed("retry with a new transaction for the same payments; the delay starts again"),
+    tags.WAIT_CANCELLED: _fixed(_REJECTED),
+    tags.GRANT: _fixed("a grant from the owner for exactly this recipient (`assent grant`)"),
+    tags.GRANT_SUM: _fixed("pay no more than is left of the grant, or get a new grant (`assent grant`)"),
+    tags.GRANT_COUNT: _fixed("get a new grant (`assent grant`): this one has no payments left at this node"),
+    tags.GRANT_EXPIRED: lambda look: look.blind or "get a new grant (`assent grant`)",
     tags.QUORUM_NODES: _nodes,
     tags.QUORUM_ROLES: _roles,
-    tags.QUORUM_NEVER: _say("add a node of another role to the quorum"),
-    tags.QUORUM_POLICY: _say(
-        "that node puts one of the named policies in force, or the tier names its new one"
+    tags.QUORUM_NEVER: _fixed("add a node of another role to the quorum"),
+    tags.QUORUM_POLICY: _fixed(
+        "activate one of the listed policies on that node, or list its new policy in the tier"
     ),
-    "policy-swap": _say("write `limits.swaps` into the profile (docs/howto/pay-an-invoice.md)"),
-    "policy-invoice-form": _say("ask the payee for another invoice, and copy it whole"),
-    "policy-invoice-network": _say("ask the payee for an invoice of this wallet's network"),
-    "policy-invoice-signature": _say("ask the payee for another invoice"),
-    "policy-invoice-amount": _say("an invoice that names its amount, and a lockup of at least that"),
-    "policy-invoice-expired": lambda look: look.blind or "ask the payee for an invoice that lasts some hours",
-    "policy-invoice-twice": _say(
+    "policy-swap": _fixed("add `limits.swaps` to the profile (docs/howto/pay-an-invoice.md)"),
+    "policy-invoice-form": _fixed("ask the payee for another invoice, and copy it in full"),
+    "policy-invoice-network": _fixed("ask the payee for an invoice of this wallet's network"),
+    "policy-invoice-signature": _fixed("ask the payee for another invoice"),
+    "policy-invoice-amount": _fixed("use an invoice that has an amount, and lock at least that amount"),
+    "policy-invoice-expired": lambda look: (
+        look.blind or "ask the payee for an invoice that is valid for hours"
+    ),
+    "policy-invoice-twice": _fixed(
         "bump the earlier lockup (`assent bump`), or ask the payee for a new invoice"
     ),
-    "policy-swap-claim": _say(_OFFER),
-    "policy-swap-refund": _say(f"{_OFFER}; let a refund pay this wallet alone"),
-    "policy-swap-key-path": _say(_OFFER),
-    "policy-swap-output": _say(_OFFER),
-    "policy-swap-timeout": _say(
-        "take a new offer, name a source of the chain (`chain` in config.yaml), or raise limits.swaps.timeout"
+    "policy-swap-claim": _fixed(_OFFER),
+    "policy-swap-refund": _fixed(f"{_OFFER}; a refund may pay only this wallet"),
+    "policy-swap-key-path": _fixed(_OFFER),
+    "policy-swap-output": _fixed(_OFFER),
+    "policy-swap-timeout": _fixed(
+        "get a new offer, configure a chain backend (`chain` in config.yaml), or raise limits.swaps.timeout"
     ),
-    "policy-swap-fee": _say("take a cheaper provider, or raise `fee` and `fee_share` of limits.swaps"),
-    "policy-swap-open": _say("wait until a swap is paid or its height has come, or raise limits.swaps.open"),
+    "policy-swap-fee": _fixed("use a cheaper provider, or raise `fee` and `fee_share` in limits.swaps"),
+    "policy-swap-open": _fixed("wait until a swap is paid or times out, or raise limits.swaps.open"),
     **{condition.tag: _condition for condition in CONDITIONS.values()},
 }
-"""What would change a reason, by its tag."""
+"""The advice function for each tag."""

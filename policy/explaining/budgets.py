@@ -1,7 +1,7 @@
-"""How much of each limit over time is used at this node, what is left, and when there will be room again.
+"""The state of each velocity limit at this node: how much is used, how much is left, and when more frees up.
 
-The numbers are those that the rules of `policy.judging.velocity` go by: what this node signed, against its own
-part of the wallet's limit.
+The numbers are those that `policy.judging.velocity` enforces: what this node signed, against its share of the
+wallet's limit.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ from taproot import OutPoint
 
 BAR_WIDTH = 20
 MAX_RECIPIENTS = 20
-"""For so many recipients a limit per recipient is shown."""
+"""The maximum number of recipients for which a per-recipient limit is shown."""
 
-_NOTHING = OutPoint(bytes(32), 0xFFFFFFFF)
-"""The coin of a booking that stands for nothing: no transaction can spend it."""
+_DUMMY_OUTPOINT = OutPoint(bytes(32), 0xFFFFFFFF)
+"""The outpoint of a dummy booking. No transaction can spend it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """One thing that a window can limit: its key, its limit in a rule, what of a usage counts, how it is written."""
+    """One quantity that a window can limit, with its key, accessors for its limit and usage, and a formatter."""
 
     key: str
     limit: Callable[[Velocity], int | None]
@@ -47,16 +47,17 @@ MEASURES = (
     Measure("fees", lambda rule: rule.fees_sats, lambda usage: usage.fees_sats, sats),
     Measure("recipients", lambda rule: rule.recipients, lambda usage: usage.recipients, _count),
 )
-"""In the order in which they are shown."""
+"""All measures, in display order."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """One limit at this moment.
+    """The current state of one limit.
 
-    `rule` says where it stands: "" for `limits.velocity`, else the tier's or deny rule's name. `whose` is "" for the
-    whole wallet, else the recipient or who asks. `limit` is the wallet's and `part` this node's. `more_ms` and
-    `all_ms` are in how long a little, and all, of what is used comes back; None where it never does or is not known.
+    `rule` is the name of the rule that contains it, or "" for `limits.velocity`. `whose` describes the
+    recipient or requester, or is "" for the whole wallet. `limit` is the wallet's limit and `part` this node's
+    share. `more_ms` and `all_ms` are the times until some, and all, of the usage leaves the window; None means
+    never or unknown.
     """
 
     profile: str
@@ -74,27 +75,27 @@ class Budget:
 
     @property
     def left(self) -> int:
-        """What may still go."""
+        """The remaining budget."""
         return 0 if self.exhausted else max(0, self.part - self.used)
 
     @property
     def full(self) -> bool:
-        """Whether nothing more fits."""
+        """True if no budget is left."""
         return self.left == 0
 
     @property
     def bar(self) -> str:
-        """How much is left, as a bar: `[#####...............]`."""
+        """The remaining budget as a bar, such as `[#####...............]`."""
         return bar(self.left, self.part)
 
     def lines(self) -> tuple[str, str]:
-        """What it limits, and how things stand."""
+        """Return two display lines: the limit's description and its current usage."""
         whose = f" ({self.whose})" if self.whose else ""
         where = f"tier `{self.rule}`, " if self.rule else ""
         head = f"{where}line {self.line}: {self.measure.key} per {self.window}{whose}"
-        return head, f"{self.bar} {self._stands()}"
+        return head, f"{self.bar} {self._usage_text()}"
 
-    def _stands(self) -> str:
+    def _usage_text(self) -> str:
         show = self.measure.show
         part = f"{show(self.part)} (this node's part of {show(self.limit)})"
         if self.exhausted:
@@ -108,7 +109,9 @@ class Budget:
 
 
 def bar(left: int, part: int, width: int = BAR_WIDTH) -> str:
-    """A bar in ASCII; full only when all is left, empty only when nothing is."""
+    """Draw `left` out of `part` as an ASCII bar. It is full only if nothing is used, and empty only if nothing
+    is left.
+    """
     cells = 0 if left <= 0 or part <= 0 else max(1, min(width, left * width // part))
     return f"[{'#' * cells}{'.' * (width - cells)}]"
 
@@ -116,23 +119,24 @@ def bar(left: int, part: int, width: int = BAR_WIDTH) -> str:
 def budgets(
     profile: Profile, wallet: WalletFacts, clock: ClockReading, book: Book, askers: tuple[str, ...] = ()
 ) -> tuple[Budget, ...]:
-    """Every limit over time that is in force, base and tiers included, as it stands now.
+    """Return the current state of every velocity limit, including those in tiers and base profiles.
 
-    A limit per initiator is shown for each of `askers`, one per recipient for each listed payee who was paid.
+    A per-initiator limit appears once for each of `askers`, and a per-recipient limit once for each listed
+    payee who has been paid.
     """
-    found: list[Budget] = []
+    states: list[Budget] = []
     layer: Profile | None = profile
     while layer is not None:
         for rule, name in _rules(layer):
             scopes = _scopes(rule, layer, book, askers)
             for measure in MEASURES:
                 if measure.limit(rule) is not None:
-                    found += [
+                    states += [
                         stand(layer, name, rule, measure, scope, whose, wallet, clock, book)
                         for scope, whose in scopes
                     ]
         layer = layer.base
-    return tuple(found)
+    return tuple(states)
 
 
 def _rules(profile: Profile) -> Iterator[tuple[Velocity, str]]:
@@ -161,7 +165,7 @@ def _scopes(
 
 
 def _listed(script: bytes, profile: Profile) -> str:
-    names = sorted(name for name, places in profile.lists.items() if script in places.scripts)
+    names = sorted(name for name, destinations in profile.lists.items() if script in destinations.scripts)
     return f"{', '.join(names) or 'a listed script'} {script.hex()[:16]}"
 
 
@@ -176,12 +180,14 @@ def stand(
     clock: ClockReading,
     book: Book,
 ) -> Budget:
-    """How one limit stands for one scope."""
+    """Return the current state of one limit for one scope."""
     limit = measure.limit(rule) or 0
     start_ms = rule.window.start_ms(clock.now_ms, in_doubt=clock.rolls)
     used = measure.used(book.usage(start_ms, scope))
     exhausted = book.is_exhausted(start_ms)
-    more_ms, all_ms = _back(rule, measure, scope, clock, book, exhausted=exhausted, start_ms=start_ms)
+    more_ms, all_ms = _time_until_free(
+        rule, measure, scope, clock, book, exhausted=exhausted, start_ms=start_ms
+    )
     return Budget(
         profile.name,
         name,
@@ -198,7 +204,7 @@ def stand(
     )
 
 
-def _back(
+def _time_until_free(
     rule: Velocity,
     measure: Measure,
     scope: Scope,
@@ -208,7 +214,7 @@ def _back(
     exhausted: bool,
     start_ms: int,
 ) -> tuple[int | None, int | None]:
-    """In how long some, and all, of what is used comes back."""
+    """Return the times in ms until some, and all, of the usage leaves the window; None if never or unknown."""
     window, now_ms = rule.window, clock.now_ms
     if window == Lifetime() or clock.in_doubt or (clock.rolls and not isinstance(window, Rolling)):
         return None, None
@@ -220,8 +226,8 @@ def _back(
         over_ms = (book.exhausted_since_ms or 0) + window.length_ms - now_ms
         return over_ms, over_ms
     used = measure.used(book.usage(start_ms, scope))
-    # A booking of nothing: with it the window shows what is left of it once enough has gone.
-    nothing = Booking(bytes(32), now_ms, 0, (_NOTHING,))
+    # `must_leave_until` needs a booking to add, so pass one that costs nothing.
+    nothing = Booking(bytes(32), now_ms, 0, (_DUMMY_OUTPOINT,))
     extra = 1 if measure.key == "count" else 0
     some = book.must_leave_until(lambda usage: measure.used(usage) < used + extra, nothing, start_ms, scope)
     most = book.must_leave_until(lambda usage: measure.used(usage) <= extra, nothing, start_ms, scope)
@@ -232,5 +238,5 @@ def _back(
 
 
 def assumed(profile: Profile, wallet: WalletFacts) -> str:
-    """From what a node's part follows, in words."""
+    """Format the parameters that determine a node's share, such as "2-of-3, 1 assumed evil"."""
     return f"{fewest_signers(profile, wallet)}-of-{wallet.n}, {evil_nodes(profile, wallet)} assumed evil"

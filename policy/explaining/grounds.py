@@ -1,4 +1,4 @@
-"""What a reason rests on: the profile, the tier and the condition that it is from, and whether the node could see."""
+"""Finds the profile layer, tier and condition that a reason came from."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from policy.verdict import Reason
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """One reason with what it rests on; `profile` is the layer that it is from, as far as its line tells."""
+    """A reason with its context. `profile` is the layer that it came from, as far as its line shows."""
 
     reason: Reason
     profile: Profile
     facts: Facts
 
     def setting(self, setting: Setting[int]) -> str:
-        """How a setting would have to be changed, and where it stands."""
+        """Return advice on which way to change `setting`, with its line or its default."""
         verb = "raise" if setting.stricter is Stricter.LOWER else "lower"
         line = self.profile.line(setting)
         default = self.profile.value(setting)
@@ -53,29 +53,29 @@ class Look:
 
     @property
     def blind(self) -> str:
-        """What the node must first be able to see, if that is why; "" where it sees."""
+        """Advice on fixing a missing or untrusted clock, or "" if the clock is trusted."""
         if self.facts.clock is None:
-            return "a node that has a clock"
+            return "use a node that has a clock"
         if self.facts.clock.in_doubt:
-            return "confirm the clock (`assent clock confirm`), or wait until the other nodes' clocks do"
+            return "confirm the clock (`assent clock confirm`), or wait for other nodes to confirm it"
         return ""
 
 
 def layer_of(reason: Reason, profile: Profile) -> Profile | None:
-    """Of a profile and those that it extends, the one that a reason is surely from; None where that is not clear."""
-    found = []
+    """Return the layer of `profile` that `reason` came from, or None if that is ambiguous."""
+    candidates = []
     layer: Profile | None = profile
     while layer is not None:
         if any(_named(tier, reason) for tier in layer.tiers) or (
             reason.line and reason.line in _lines(layer)
         ):
-            found.append(layer)
+            candidates.append(layer)
         layer = layer.base
-    return found[0] if len(found) == 1 else None
+    return candidates[0] if len(candidates) == 1 else None
 
 
 def _lines(layer: Profile) -> set[int]:
-    """The lines of a profile that rules other than tiers speak from."""
+    """Return the lines that rules other than tiers can cite."""
     lines = {rule.line for rule in layer.velocity or ()} | {rule.line for rule in layer.deny}
     lines |= {written.line for written in layer.written.values()}
     return lines | {

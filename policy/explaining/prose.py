@@ -1,6 +1,7 @@
-"""A profile in prose: what it does with a spend, rule by rule, in sentences that its owner can compare with the wish.
+"""Explains a profile rule by rule in plain sentences, so that its owner can check that it does what they
+intend.
 
-Every sentence is made from the typed values that the judge goes by, never from the file's own text or comments.
+The sentences are generated from the typed values that the judge uses, never from the file's text or comments.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from taproot.spend import node_of
 
 @dataclass(frozen=True, slots=True)
 class Sentence:
-    """One thing that a profile says: the heading it belongs under, the line it is from (0: a default), the words."""
+    """One sentence of an explanation, with its heading (`part`) and its profile line (0 for a default)."""
 
     part: str
     line: int
@@ -36,14 +37,16 @@ class Sentence:
 
 
 def explain_profile(profile: Profile) -> tuple[Sentence, ...]:
-    """The whole profile, and the one that it extends, in the order in which a reader needs it."""
+    """Explain a profile and then its bases, in reading order."""
     layers = [profile]
     while layers[-1].base is not None:
         layers.append(layers[-1].base)
-    found = [*_layer(profile)]
+    sentences = [*_layer(profile)]
     for layer in layers[1:]:
-        found += [replace(said, part=f"{said.part} (`{layer.name}`)") for said in _layer(layer)]
-    return tuple(found)
+        sentences += [
+            replace(sentence, part=f"{sentence.part} (`{layer.name}`)") for sentence in _layer(layer)
+        ]
+    return tuple(sentences)
 
 
 def _layer(profile: Profile) -> list[Sentence]:
@@ -57,67 +60,67 @@ def _layer(profile: Profile) -> list[Sentence]:
     ]
 
 
-# What it is, and what runs on every spend.
+# The header, and the rules for every spend.
 
 
 def _about(profile: Profile) -> list[Sentence]:
     head = f"`{profile.name}` is a policy for {profile.network.value}"
     if profile.base is not None:
-        head += f"; it tightens `{profile.base.name}`, which is judged with it, and the stricter of both wins"
-    found = [Sentence("About", profile.network_line, head + ".")]
+        head += f"; it tightens `{profile.base.name}`: both judge each spend, and the stricter wins"
+    sentences = [Sentence("About", profile.network_line, head + ".")]
     if profile.zone is not None:
-        found.append(Sentence("About", 0, f"Days and hours are those of {profile.zone.name}."))
+        sentences.append(Sentence("About", 0, f"Days and hours are in the time zone {profile.zone.name}."))
     if profile.evil_nodes is not None:
-        text = f"Limits for the wallet hold even if {counted(profile.evil_nodes, 'node')} of it are evil."
-        found.append(Sentence("About", 0, text.replace("1 node of it are", "1 node of it is")))
-    for name, places in sorted(profile.lists.items()):
-        nodes = sum(bool(node_of(one)) for one in places.scripts)
-        count = len(places.scripts) - nodes - (INVOICES in places.scripts)
-        own = " and this wallet" if places.own else ""
+        text = f"The wallet's limits hold even with {counted(profile.evil_nodes, 'malicious node')}."
+        sentences.append(Sentence("About", 0, text))
+    for name, destinations in sorted(profile.lists.items()):
+        nodes = sum(bool(node_of(script)) for script in destinations.scripts)
+        count = len(destinations.scripts) - nodes - (INVOICES in destinations.scripts)
+        own = " and this wallet" if destinations.own else ""
         entries = "1 address" if count == 1 else f"{count:_} addresses"
         entries += f" and {counted(nodes, 'Lightning node')}" if nodes else ""
-        entries += " and every Lightning invoice" if INVOICES in places.scripts else ""
-        entries = "payees of a file that is not here" if places.missing else entries
-        found.append(Sentence("About", 0, f"The list `{name}` holds {entries}{own}."))
-    return found
+        entries += " and every Lightning invoice" if INVOICES in destinations.scripts else ""
+        entries = "the payees of a file that is not available" if destinations.missing else entries
+        sentences.append(Sentence("About", 0, f"The list `{name}` holds {entries}{own}."))
+    return sentences
 
 
 def _always(profile: Profile) -> list[Sentence]:
-    found: list[Sentence] = []
+    sentences: list[Sentence] = []
     if profile.receive_only.value:
-        text = "It is for receiving only: it refuses every spend, whatever else stands here."
-        found.append(Sentence("Every spend", profile.receive_only.line, text))
+        text = "It is for receiving only: it refuses every spend, regardless of the other rules."
+        sentences.append(Sentence("Every spend", profile.receive_only.line, text))
     if profile.leaves.value is not None:
         named = ", ".join(f"`{name}`" for name in sorted(profile.leaves.value)) or "none"
-        text = f"It may be made by these recovery leaves of a wallet, and no others: {named}."
-        found.append(Sentence("Every spend", profile.leaves.line, text))
+        text = f"It may use only these recovery leaves: {named}."
+        sentences.append(Sentence("Every spend", profile.leaves.line, text))
     for setting in SETTINGS:
         value, line = profile.value(setting), profile.line(setting)
         if value is not None:
             default = "" if line else " (by default)"
             text = SETTING_WORDS[setting.key].format(setting.show(value))
-            found.append(Sentence("Every spend", line, text + default))
+            sentences.append(Sentence("Every spend", line, text + default))
         elif line:
-            found.append(Sentence("Every spend", line, f"There is no limit to {setting.meaning}."))
-    found += [
+            sentences.append(Sentence("Every spend", line, f"There is no limit to {setting.meaning}."))
+    sentences += [
         Sentence("Every spend", rule.line, f"Over time: {velocity_words(rule)}.")
         for rule in profile.velocity or ()
     ]
     if profile.velocity is None and profile.base is None:
-        found.append(Sentence("Every spend", 0, "There is no limit to what leaves over time."))
+        sentences.append(Sentence("Every spend", 0, "There is no limit on spending over time."))
     if profile.frozen_coins.words or profile.frozen_coins.outpoints or profile.frozen_coins.paths:
         count = len(profile.frozen_coins.outpoints) + len(profile.frozen_coins.paths)
         text = f"The coins under `coins.frozen` ({count:_} {'entry' if count == 1 else 'entries'}) are never spent."
-        found.append(Sentence("Every spend", 0, text))
+        sentences.append(Sentence("Every spend", 0, text))
     if profile.swaps is not None:
         text = f"It may pay Lightning invoices, also as `anyone`: {profile.swaps}."
-        found.append(Sentence("Every spend", profile.swaps.line, text))
+        sentences.append(Sentence("Every spend", profile.swaps.line, text))
     if profile.intents is not None:
         who = listed(sorted(profile.intents.devices), "or")
-        by = f"by {who}" if who else "by a client device of the roster"
-        text = f"It comes with an intent for exactly it, signed beforehand {by} and not used before."
-        found.append(Sentence("Every spend", profile.intents.line, text))
-    return found
+        by = f"by {who}" if who else "by a client in the roster"
+        text = f"It needs a matching, unused intent, signed beforehand {by}."
+        sentences.append(Sentence("Every spend", profile.intents.line, text))
+    return sentences
 
 
 # Rules.
@@ -133,54 +136,56 @@ def _unless(clauses: tuple[Clause, ...], zone: Zone | None) -> str:
 
 def _deny(rule: Deny, zone: Zone | None) -> str:
     verb = "Freezes the wallet" if rule.freeze else "Refuses"
-    told = " The owner is told." if rule.notify else ""
-    return f"`{rule.name}`: {verb} if {_if(rule.clauses, zone)}{_unless(rule.unless, zone)}.{told}"
+    notice = " The owner is notified." if rule.notify else ""
+    return f"`{rule.name}`: {verb} if {_if(rule.clauses, zone)}{_unless(rule.unless, zone)}.{notice}"
 
 
 def _tiers(profile: Profile) -> list[Sentence]:
-    found = []
-    for place, tier in enumerate(profile.tiers, 1):
-        found.append(Sentence("In this order", tier.line, f"{place}. {tier_words(tier, profile.zone)}"))
+    sentences = []
+    for number, tier in enumerate(profile.tiers, 1):
+        sentences.append(Sentence("In this order", tier.line, f"{number}. {tier_words(tier, profile.zone)}"))
         if tier.limits:
-            text = f"   If it comes to `{tier.name}`, it is refused unless {_if(tier.limits, profile.zone)}."
-            found.append(Sentence("In this order", tier.limits[0].line, text))
+            text = (
+                f"   A spend that matches `{tier.name}` is refused unless {_if(tier.limits, profile.zone)}."
+            )
+            sentences.append(Sentence("In this order", tier.limits[0].line, text))
     if profile.tiers:
-        found.append(Sentence("In this order", 0, "Whatever fits none of these is refused."))
+        sentences.append(Sentence("In this order", 0, "A spend that matches none of these is refused."))
     elif profile.base is None:
-        found.append(
-            Sentence("In this order", profile.tiers_line, "Nothing says yes, so everything is refused.")
+        sentences.append(
+            Sentence("In this order", profile.tiers_line, "There are no tiers, so everything is refused.")
         )
-    return found
+    return sentences
 
 
 def tier_words(tier: Tier, zone: Zone | None) -> str:
-    """What a tier does, in sentences."""
+    """Describe a tier in sentences, starting with its name and a colon."""
     what, rest = _what(tier.clauses)
     conditions = f", if {_if(rest, zone)}" if rest else ""
     parts = [f"`{tier.name}`: {_does(tier.then, what)}{conditions}{_unless(tier.unless, zone)}."]
     wait = tier.then.wait
     if wait is not None and wait.expires_ms is not None:
-        parts.append(f"It is over {duration(wait.expires_ms)} after the wait began.")
+        parts.append(f"The spend expires {duration(wait.expires_ms)} after the wait began.")
     if wait is not None and wait.cancel:
-        parts.append(f"Meanwhile whoever has role {listed(wait.cancel, 'or')} may cancel it.")
+        parts.append(f"Meanwhile anyone with role {listed(wait.cancel, 'or')} may cancel it.")
     if tier.then.ask is not None and tier.then.ask.within_ms is not None:
-        parts.append(f"A yes counts for {duration(tier.then.ask.within_ms)}.")
+        parts.append(f"An approval is valid for {duration(tier.then.ask.within_ms)}.")
     if tier.unlocked:
-        parts.append("The owner's yes may come from an unlocked terminal, without the passphrase.")
+        parts.append("The owner may approve from an unlocked terminal, without the passphrase.")
     if tier.quorum is not None:
         parts.append(quorum_words(tier.quorum))
     if tier.notify:
-        parts.append("The owner is told.")
+        parts.append("The owner is notified.")
     return " ".join(parts)
 
 
 def _what(clauses: tuple[Clause, ...]) -> tuple[str, tuple[Clause, ...]]:
-    """What is paid, as the object of a verb, and the conditions that remain to be said."""
+    """Return a verb phrase for the payment, such as "pays up to 5sat", and the clauses that it does not cover."""
     by_key = {clause.key: clause for clause in clauses}
     to, most = by_key.get("pays_only"), by_key.get("sent_up_to")
-    least, trip = by_key.get("sent_above"), by_key.get("round_trip")
-    if to is None and trip is not None and trip.value:
-        return "moves coins back to this wallet", tuple(c for c in clauses if c is not trip)
+    least, round_trip = by_key.get("sent_above"), by_key.get("round_trip")
+    if to is None and round_trip is not None and round_trip.value:
+        return "moves coins back to this wallet", tuple(c for c in clauses if c is not round_trip)
     if to is None and most is None and least is None:
         return "signs a spend", clauses
     amount = ""
@@ -189,8 +194,8 @@ def _what(clauses: tuple[Clause, ...]) -> tuple[str, tuple[Clause, ...]]:
     if most is not None and isinstance(most.value, int):
         amount += f"{' and' if amount else ''} up to {sats(most.value)}"
     whom = f" to {places_words(to.value)}" if to is not None and isinstance(to.value, Destinations) else ""
-    said = {id(clause) for clause in (to, most, least) if clause is not None}
-    return f"pays{amount}{whom}", tuple(clause for clause in clauses if id(clause) not in said)
+    described = {id(clause) for clause in (to, most, least) if clause is not None}
+    return f"pays{amount}{whom}", tuple(clause for clause in clauses if id(clause) not in described)
 
 
 def _does(action: Action, what: str) -> str:
@@ -203,17 +208,17 @@ def _does(action: Action, what: str) -> str:
     if action.ask is not None:
         before.append(f"asks {ask_words(action.ask)}")
     if action.wait is not None:
-        before.append(f"lets {duration(action.wait.delay_ms)} pass")
-    under = " under a grant of the owner's" if action.grant else ""
+        before.append(f"waits {duration(action.wait.delay_ms)}")
+    under = " under a grant from the owner" if action.grant else ""
     if not before:
-        return f"{verb.capitalize()}{rest}{under or ' by itself'}"
+        return f"{verb.capitalize()}{rest}{under or ' automatically'}"
     first = listed(before)
     return f"{first[0].upper()}{first[1:]} before it {verb}{rest}{under}"
 
 
 def ask_words(ask: Ask) -> str:
-    """Whose yes is asked for."""
-    number = " (with the number that the asking device shows)" if ask.match else ""
+    """Describe who must approve."""
+    number = " (with the number shown on the requesting device)" if ask.match else ""
     who = [f"the owner{number}"] if ask.owner else []
     who += [people_words(ask.people)] if ask.people.groups else []
     who += [f"{ask.distinct} different people in all"] if ask.distinct else []
@@ -221,7 +226,7 @@ def ask_words(ask: Ask) -> str:
 
 
 def quorum_words(demands: Conditions) -> str:
-    """What is demanded of those who sign together, as sentences."""
+    """Describe quorum requirements in sentences."""
     parts = []
     if demands.need_nodes:
         parts.append(f"At least {counted(demands.need_nodes, 'node')} sign together.")
@@ -238,29 +243,29 @@ def quorum_words(demands: Conditions) -> str:
     return " ".join(parts)
 
 
-# Bad days.
+# Emergencies.
 
 
 def _alarms(profile: Profile) -> list[Sentence]:
-    found = []
+    sentences = []
     rule, freeze, drills = profile.rescue, profile.freeze_ms, profile.drills
     if rule is not None:
         what = f"pays everything that it spends to {places_words(rule.to)}"
         does = _does(rule.then, what)
-        text = f"{does}; no budget, amount or freeze stands against that, and the fee is at most {sats(rule.fee_sats)}."
-        found.append(Sentence("Bad days", rule.line, text))
+        text = f"{does}; budgets, amount limits and freezes do not apply, and the fee is at most {sats(rule.fee_sats)}."
+        sentences.append(Sentence("Bad days", rule.line, text))
     if freeze.value is not None or profile.base is None:
         default = "" if freeze.line else " (by default)"
         length = duration(profile.others_freeze_ms)
-        text = f"Any other node, and any person, may freeze a wallet here for up to {length}, once in 30d."
-        found.append(Sentence("Bad days", freeze.line, text + default))
+        text = f"Any other node or approver may freeze a wallet here for up to {length}, once in 30d."
+        sentences.append(Sentence("Bad days", freeze.line, text + default))
     if drills.value is not None or profile.base is None:
         default = "" if drills.line else " (by default)"
         most = (
             f"at most {counted(profile.drills_a_day, 'drill')} a day" if profile.drills_a_day else "no drills"
         )
-        found.append(Sentence("Bad days", drills.line, f"It takes part in {most}." + default))
-    return found
+        sentences.append(Sentence("Bad days", drills.line, f"It takes part in {most}." + default))
+    return sentences
 
 
 # Who may change it.
@@ -273,9 +278,9 @@ def _change(profile: Profile) -> list[Sentence]:
     who = [f"the owner of the node with role {role}" for role in rule.nodes]
     who += [people_words(rule.people)] if rule.people.groups else []
     agree = f"{listed(who)} must agree, and then" if who else "the owner alone proposes it, and"
-    cancel = f" Whoever has role {listed(rule.cancel, 'or')} may cancel it." if rule.cancel else ""
+    cancel = f" Anyone with role {listed(rule.cancel, 'or')} may cancel it." if rule.cancel else ""
     text = (
-        f"To loosen anything, {agree} {duration(rule.cooldown_ms)} must pass; every node hears of it.{cancel}"
+        f"To loosen anything, {agree} {duration(rule.cooldown_ms)} must pass; every node is notified.{cancel}"
     )
     default = "" if rule.line else " (by default)"
     return [

@@ -1,4 +1,4 @@
-"""The reference page of the policy language, made from the registry: `python -m policy.reference > docs/policy.md`."""
+"""Generates the policy language reference: `python -m policy.explaining.reference > docs/policy.md`."""
 
 from __future__ import annotations
 
@@ -31,142 +31,142 @@ from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, VSIZE
 
 _KEYS = (
     ("`schema`", f"the version of the language: {SCHEMA}"),
-    ("`name`", "the profile's name: small letters, digits, `-` and `_`"),
-    ("`network`", "mainnet, testnet4, signet or regtest; addresses of another network do not load"),
-    ("`extends`", "the name of a profile that this one lies over and can only tighten; see below"),
+    ("`name`", "the profile's name: lower-case letters, digits, `-` and `_`"),
+    ("`network`", "mainnet, testnet4, signet or regtest; an address of another network is an error"),
+    ("`extends`", "the name of a base profile, which this one can only tighten; see below"),
     (
         "`zone`",
-        "the time zone that days, hours, dates and calendar windows go by, such as `Europe/Berlin` or `UTC`",
+        "the time zone for days, hours, dates and calendar windows, such as `Europe/Berlin` or `UTC`",
     ),
-    ("`evil_nodes`", "how many nodes the wallet's limits must survive; see below"),
+    ("`evil_nodes`", "the number of malicious nodes that the wallet's limits must withstand; see below"),
     ("`receive_only`", "`true` refuses every spend"),
     (
         "`leaves`",
-        "the recovery leaves of a wallet by which this node may sign, by name; without it, or with `none`, by none",
+        "the names of the recovery leaves that this node may sign with; the default is `none`",
     ),
     ("`lists`", "named lists of destinations, such as `friends: [ADDRESS, own]`"),
     ("`coins`", "named lists of coins; those in `frozen` are never spent"),
-    ("`baseline`", "tighter values for the rules that every spend must keep"),
+    ("`baseline`", "stricter values for the baseline rules, which apply to every spend"),
     (
         "`limits`",
-        "limits that every spend must keep; `amount` and `velocity` must be stated, or spelled `unlimited`",
+        "limits on every spend; `amount` and `velocity` are required, and may be `unlimited`",
     ),
     (
         "`limits.velocity`",
         "windows, such as `- {window: 24h, sum: 1btc, count: 5}`, or `unlimited`; see below",
     ),
-    ("`limits.swaps`", "lets it pay Lightning invoices, within four limits; see below"),
+    ("`limits.swaps`", "enables Lightning invoices, within four limits; see below"),
     ("`intents`", "`required`, or `{from: [DEVICE, ...]}`: every spend needs a signed intent; see below"),
     ("`deny`", "a list of rules, each of which can only refuse"),
-    ("`tiers`", "a list of rules in order, of which the first that fits decides"),
+    ("`tiers`", "an ordered list of rules; the first match decides"),
     (
         "`rescue`",
-        "`{to: ADDRESS, fee: 500_000sat}`: where everything may go even while the wallet is frozen; see below",
+        "`{to: ADDRESS, fee: 500_000sat}`: where all funds may go even while the wallet is frozen; see below",
     ),
     (
         "`freeze`",
-        "`{by_others_up_to: 72h}`: how long other nodes and people may freeze a wallet here; 72h without it",
+        "`{by_others_up_to: 72h}`: how long other nodes and approvers may freeze a wallet here; default 72h",
     ),
-    ("`drills`", "`{a_day: 10}`, or `none`: in how many drills a day this node takes part; 10 without it"),
-    ("`change`", "who must agree before a looser profile takes this one's place, and how long it waits"),
-    ("`tests`", "cases with the verdict that each must get; `assent policy test` runs them"),
+    ("`drills`", "`{a_day: 10}` or `none`: how many drills a day this node takes part in; default 10"),
+    ("`change`", "the approvals and the delay needed to replace this profile with a looser one"),
+    ("`tests`", "test cases with their expected verdicts; `assent policy test` runs them"),
 )
 
 _RULE = (
-    ("`name`", "both", "what reasons call it; each name once"),
-    ("`when`", "both", "a group of conditions, all of which must hold"),
-    ("`unless`", "both", "a group of conditions; where all of them hold, the rule is not for this spend"),
+    ("`name`", "both", "a unique name, which reasons cite"),
+    ("`when`", "both", "a mapping of conditions, all of which must hold"),
+    ("`unless`", "both", "a mapping of conditions; if all of them hold, the rule does not apply"),
     (
         "`limits`",
         "tiers",
-        "a group of conditions marked * below; a spend that fits and breaks one is refused",
+        "conditions marked * below; a spend that matches the tier and violates one is refused",
     ),
     (
         "`then`",
         "both",
-        "what it leads to; a deny rule can only `refuse` (as it does without the key) or `freeze`",
+        "the action; a deny rule can only `refuse` (the default) or `freeze`",
     ),
-    ("`quorum`", "tiers", "what is demanded of those who sign together"),
-    ("`notify`", "both", "`true` tells the owner whenever the rule holds for a spend"),
+    ("`quorum`", "tiers", "requirements on the nodes that sign together"),
+    ("`notify`", "both", "`true` notifies the owner whenever the rule matches a spend"),
     (
         "`unlocked`",
         "tiers",
-        "`true` takes the owner's yes from a terminal that `assent unlock` opened, without the passphrase",
+        "`true` lets the owner approve without the passphrase, from a terminal opened with `assent unlock`",
     ),
 )
 
 _ACTION = (
-    ("`approve`", "yes, at once"),
-    ("`grant`", "yes, if a grant that the owner signed covers the spend; else refuse"),
+    ("`approve`", "approve at once"),
+    ("`grant`", "approve if a grant signed by the owner covers the spend; otherwise refuse"),
     (
         "`ask`",
-        "yes, once those asked have said yes; in a group: `owner`, `people`, `distinct`, `within`, `match`",
+        "approve after manual approval; its keys are `owner`, `people`, `distinct`, `within` and `match`",
     ),
     (
         "`ask: owner`",
-        "the owner of this node is asked; so it is where nobody else is named, or `owner: true` stands",
+        "this node's owner must approve; this applies if nobody else is named, or with `owner: true`",
     ),
-    ("`people`", "so many people of each role are asked, such as `{treasurer: 2}`"),
-    ("`distinct`", "so many different people must say yes in all, whatever roles each of them has"),
-    ("`within`", "how long a yes counts; without it as long as the request is open"),
-    ("`match`", "`true`: the owner's yes must come with the number that the asking device shows"),
+    ("`people`", "the number of approvers needed from each role, such as `{treasurer: 2}`"),
+    ("`distinct`", "the total number of different approvers needed, however many roles each has"),
+    ("`within`", "how long an approval is valid; by default, as long as the request is open"),
+    ("`match`", "`true`: the owner must also enter the number shown on the requesting device"),
     (
         "`wait`",
-        "yes, after a `delay`, such as `{delay: 24h, expires: 72h, cancel: [audit]}`; all rules run again then",
+        "approve after a delay, such as `{delay: 24h, expires: 72h, cancel: [audit]}`; all rules then run again",
     ),
-    ("`delay`", "how long it waits, from when this node first let it wait"),
-    ("`expires`", "when it is too late, from the same moment; without it only when the request is over"),
-    ("`cancel`", "the roles of the people whose no ends the wait; the owner's always does"),
-    ("`refuse`", "no"),
-    ("`freeze`", "no, and nothing of this wallet is signed here any more until the owner thaws it"),
+    ("`delay`", "the length of the delay, from when this node first delayed the spend"),
+    ("`expires`", "when the spend expires, from the same moment; by default, only with its request"),
+    ("`cancel`", "the roles whose rejection cancels the spend; the owner can always cancel"),
+    ("`refuse`", "refuse the spend"),
+    ("`freeze`", "refuse, and sign nothing for this wallet until the owner runs `assent thaw`"),
 )
 
 _QUORUM = (
-    ("`nodes`", "at least so many nodes sign; never fewer than the wallet's threshold"),
-    ("`roles`", "a node of each of these roles is among them"),
+    ("`nodes`", "the minimum number of signing nodes; never fewer than the wallet's threshold"),
+    ("`roles`", "a node of each of these roles must sign"),
     (
         "`never_only`",
-        "they are not all of these roles; one set such as `[phone, offline]`, or a list of sets",
+        "the signers must not all have these roles; one set such as `[phone, offline]`, or a list of sets",
     ),
-    ("`policies`", "a node of this role, if it signs, goes by one of these policies: `{home: DIGEST}`"),
+    ("`policies`", "a signing node of this role must use one of these policies: `{home: DIGEST}`"),
 )
 
 _RESCUE = (
     ("`to`", "addresses of another wallet, or lists of them; not `own`, not `anyone`"),
     ("`fee`", "the highest fee of a rescue"),
-    ("`then`", "what it takes: `ask` without it, and never without the owner's yes"),
+    ("`then`", "the action, `ask` by default; it must always ask the owner"),
 )
 
 _CHANGE = (
     ("`nodes`", "the owners of the nodes with these roles must agree"),
-    ("`people`", "so many people of each role must agree"),
-    ("`cooldown`", "how long a loosening waits after that; 24h without the group"),
+    ("`people`", "this many approvers of each role must agree"),
+    ("`cooldown`", "the delay after they agree; 24h if the profile has no `change`"),
     (
         "`cancel`",
-        "the roles of the people who may stop it, besides those who must agree and the node's own owner",
+        "roles that may cancel the change, besides those who must agree and this node's owner",
     ),
 )
 
 _CONDITIONS = (
-    ("Where it pays to", PAYING),
-    ("How much it moves and costs", AMOUNTS),
+    ("Recipients", PAYING),
+    ("Amounts and fees", AMOUNTS),
     ("Time, the chain, and locks", TIMES),
-    ("Its coins", COINS),
+    ("Inputs", COINS),
     ("People", PEOPLE),
-    ("The way it is spent", WAYS),
+    ("Spending path", WAYS),
 )
-"""The table of conditions, in its parts."""
+"""The groups of conditions, each with its heading."""
 
 
 def reference() -> str:
-    """The whole page."""
+    """Return the reference page as Markdown."""
     parts = [
         "# The policy language\n\n<!-- Made by `make docs` from the registry; a test compares. Do not edit. -->\n\n",
         f"{HEAD}```yaml\n{EXAMPLE}```\n\n",
         JUDGEMENT,
         "## How values are written\n\nEvery number has its unit, is exact, and is never zero.\n",
-        "`0.5 BTC`, `500,000 sats` and `24 hours` are read too.\n",
-        "What could mean two numbers is refused, such as `1,500btc` and `0,005btc`.\n\n",
+        "`0.5 BTC`, `500,000 sats` and `24 hours` are also accepted.\n",
+        "Ambiguous numbers, such as `1,500btc` and `0,005btc`, are rejected.\n\n",
         _table(
             ("kind", "written"), [(u.name, u.example) for u in (SATS, RATE, SHARE, DURATION, VSIZE, COUNT)]
         ),
@@ -174,24 +174,25 @@ def reference() -> str:
         _table(("key", "meaning"), _KEYS),
         "## Rules\n\n" + RULES,
         _table(("key", "of", "meaning"), _RULE),
-        "### What a tier leads to\n\n",
+        "### Actions\n\n",
         _table(("in `then`", "meaning"), _ACTION),
         ACTIONS,
-        "### What is demanded of the quorum\n\n",
+        "### Quorum requirements\n\n",
         _table(("in `quorum`", "meaning"), _QUORUM),
-        "## Conditions\n\nThose marked * may also be the limit of a tier.\n\n",
+        "## Conditions\n\nConditions marked * may also appear in a tier's `limits`.\n\n",
         *_conditions(),
         PLACES,
-        "## Settings\n\nThe baseline can only be made stricter than its defaults.\n"
-        "Only `max_inputs` may be up to 1,700, and `max_outputs` up to 3,200.\n\n",
+        "## Settings\n\nBaseline settings can only be made stricter than their defaults.\n"
+        "The exceptions are `max_inputs`, up to 1,700, and `max_outputs`, up to 3,200.\n\n",
         _table(("setting", "meaning", "default", "stricter"), (_setting(setting) for setting in SETTINGS)),
         LATER,
         SWAPS,
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
-        "## Changing a profile\n\nA tighter profile holds at once; a looser one waits, as the one in force says.\n\n",
+        "## Changing a profile\n\nA tighter profile applies at once. "
+        "A looser one must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),
-        "## Tags\n\nA reason cites one of these; only the tag is told to others, never the words.\n\n",
+        "## Tags\n\nEach reason cites one of these tags. Other parties learn only the tag, never the text.\n\n",
         *_tags(),
     ]
     return "".join(parts).rstrip("\n") + "\n"
@@ -205,7 +206,9 @@ def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
 def _conditions() -> Iterable[str]:
     for title, conditions in _CONDITIONS:
         yield f"### {title}\n\n"
-        yield _table(("key", "holds when", "such as", "fact from"), (_condition(one) for one in conditions))
+        yield _table(
+            ("key", "holds when", "example", "source"), (_condition(condition) for condition in conditions)
+        )
 
 
 def _condition(condition: Condition) -> tuple[str, ...]:
@@ -214,14 +217,14 @@ def _condition(condition: Condition) -> tuple[str, ...]:
 
 
 def _setting(setting: Setting[int]) -> tuple[str, ...]:
-    default = "must be stated" if setting.required else setting.show(setting.default)
+    default = "required" if setting.required else setting.show(setting.default)
     return (f"`{setting.key}`", setting.meaning, default, setting.stricter.value)
 
 
 def _tags() -> Iterable[str]:
     for group, tags in groupby(TAGS, key=lambda tag: tag.group):
         yield f"### {group.capitalize()}\n\n"
-        yield _table(("tag", "passes when", "steered by", "fact from", "code"), (_tag(tag) for tag in tags))
+        yield _table(("tag", "rule", "keys", "source", "code"), (_tag(tag) for tag in tags))
 
 
 _CODE = {
@@ -231,7 +234,7 @@ _CODE = {
     "quorum": "quorum",
     "conditions": "conditions",
 }
-"""Where the tags that are not rules of their own are given, by group; the others by the judge itself."""
+"""The module that assigns the tags of each group, for tags without their own rule function. The default is `judge`."""
 
 
 def _tag(tag: Tag) -> tuple[str, ...]:

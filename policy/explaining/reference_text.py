@@ -1,4 +1,4 @@
-"""The prose of the reference page: everything that no table of the program says."""
+"""The hand-written sections of the reference page."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ zone: Europe/Berlin
 lists:
   friends: ["script:5120f9308a019258c31049344f85f89d5229b531c845836f99b08601f113bce036f9"]
 
-limits:                          # hold for every spend, whatever a tier says
+limits:                          # apply to every spend, whatever its tier
   amount: {sent: 0.5btc}
   velocity:
     - {window: 24h, sum: 1btc}   # for the wallet; each node enforces its part
 
-deny:                            # wins against everything
+deny:                            # overrides everything else
   - name: not-at-night
     when: {hours: 22:00-06:00, sent_above: 100_000sat}
     unless: {pays_only: own}
 
-tiers:                           # the first that fits decides
+tiers:                           # the first match decides
   - name: small
     when: {pays_only: [friends, own], sent_up_to: 0.01btc}
     then: approve
@@ -31,13 +31,12 @@ tiers:                           # the first that fits decides
     quorum: {roles: [home]}
     notify: true
 """
-"""A whole profile; a test loads it."""
+"""A complete example profile. A test parses it."""
 
 HEAD = """\
-A profile is one YAML file per node.
-It says which spends this node assents to, in words a person can read.
-A node judges alone, from what it can prove itself, and gives every reason it has.
-`configs/` holds an example of every part, and `docs/howto/` says what to write for a purpose.
+Each node has one profile, a YAML file that says which spends the node approves.
+A node judges on its own, using only facts that it can verify, and reports all its reasons.
+`configs/` has examples of every feature, and `docs/howto/` has recipes for common goals.
 
 """
 
@@ -47,55 +46,56 @@ JUDGEMENT = """\
 There are four outcomes, and the strictest wins: **refuse**, then **wait**, then **ask**, then **approve**.
 
 1. The rules of `baseline`, `limits` and `intents` run on every spend.
-   Each can only refuse.
-2. The rules under `deny` have no order.
-   Each that holds refuses, and nothing overrides it (but see [refunds](#refunds)).
+   They can only refuse.
+2. The rules under `deny` are unordered.
+   Any that matches refuses the spend, and nothing overrides it (but see [refunds](#refunds)).
 3. The `tiers` are tried in order.
-   The first that fits decides with its `limits`, its `then` and its `quorum`.
-4. What fits no tier is refused, and so is everything under a profile without tiers.
+   The first match decides, with its `limits`, `then` and `quorum`.
+4. A spend that matches no tier is refused, so a profile without tiers refuses everything.
 
-Anybody's yes answers the question of a tier that asks, about destination and amount, for exactly that spend.
-Baseline, fee, amount, velocity and deny rules run all the same.
-The owner's no stands whatever the tiers say.
+An approval satisfies a tier's `ask` for the destination and amount of exactly that spend.
+Baseline, fee, amount, velocity and deny rules still apply.
+The owner's rejection refuses the spend regardless of the tiers.
 
 ### What cannot be decided
 
-Whatever fails, fails closed.
+Every failure and every missing fact fails closed.
 
-- A rule that cannot be decided refuses, and so does one whose fact has no source here.
-- A deny rule that cannot be decided holds; but it freezes nothing, because that wants certainty.
-- A tier that cannot be decided lets nothing pass.
-  What it would demand is demanded beside what the tier after it says: a clock in doubt, or a chain that nobody
-  watches, never puts a milder tier in its place.
-- An `unless` that cannot be decided excuses a spend from no deny rule, and keeps it from the tier.
+- A rule refuses if it cannot be decided, or if this node has no source for a fact that it needs.
+- An undecidable deny rule refuses, but does not freeze the wallet.
+- An undecidable tier approves nothing.
+  Its requirements are added to those of the later tier that matches, so an untrusted clock or a missing chain backend
+  never selects a more permissive tier.
+- An undecidable `unless` does not exempt a spend from a deny rule, and does keep it from matching a tier.
 
 """
 
 UNITS = """\
-Beyond that only `true`, `false` and texts; no floats, no `yes` or `no`, no anchors, aliases or tags.
-`unlimited` is spelled out.
-An unknown key does not load, and the error names the line and the nearest word.
+The only other values are `true`, `false` and strings.
+Floats, `yes` and `no`, and YAML anchors, aliases and tags are rejected.
+To lift a limit, write `unlimited`.
+An unknown key is an error, which names the line and the closest valid key.
 
 """
 
 RULES = """\
-A rule under `deny` refuses what all of its `when` hold for, unless all of its `unless` hold too.
-A tier fits what all of its `when` hold for, unless all of its `unless` hold too.
-To say *or*, write two rules.
+A deny rule or tier matches a spend if all its `when` conditions hold, unless all its `unless` conditions hold too.
+To express *or*, write two rules.
 
 """
 
 ACTIONS = """\
-A word stands for its plainest form: `then: ask` is `then: {ask: owner}`.
-`grant`, `ask` and `wait` may stand together in one group, and then all of them are demanded.
+A keyword is short for its simplest form: `then: ask` means `then: {ask: owner}`.
+`grant`, `ask` and `wait` can be combined in one mapping, and are then all required.
 
-`ask` alone may be answered beforehand: a grant that covers the spend is the owner's yes given once for many.
-It answers for the owner only, never for other people, and not where the tier says `grant: true` as well.
+A grant that covers the spend counts as the owner's approval for `ask`.
+It never replaces other approvers, and it does not replace the owner if the tier also has `grant: true`.
 
-The person who asks for a spend never counts among those who say yes to it, and each person counts once.
-Where people are named by role, only theirs count for `distinct` too.
-A no of anybody who is asked refuses the spend.
-How old a yes is cannot be told while the clock is in doubt, so a `within` asks again until the clock is confirmed.
+The person who requests a spend never counts as one of its approvers, and each approver counts once.
+If `people` names roles, only approvers with those roles count towards `distinct`.
+A rejection by anyone whom the tier asks refuses the spend.
+While the clock is untrusted the age of an approval is unknown, so a tier with `within` keeps asking until the clock
+is confirmed.
 
 """
 
@@ -104,123 +104,127 @@ PLACES = """\
 
 `pays_only` and `pays_any` take one destination or a list of them:
 
-- an address of the profile's network, also in a `bitcoin:` URI, or `script:HEX` for an output script;
-- the name of a list under `lists:`, whose members are addresses, scripts, descriptors, `own` or lists above it;
-- `file:staff.csv`: [the payees in a file](howto/many-payees.md) beside the profile;
-- `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: these addresses of somebody else's wallet;
-- `own`: this wallet itself, proved by deriving the script; change beside a payment does not need it;
+- an address of the profile's network, also as a `bitcoin:` URI, or `script:HEX` for an output script;
+- the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
+- `file:staff.csv`: [the payees in a file](howto/many-payees.md) next to the profile;
+- `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
+- `own`: this wallet, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the invoices of this Lightning node; `invoices`: those of any node, unless a list has that name;
-- `anyone`: any output that has an address, this wallet, and invoices where `limits.swaps` is written;
-- `memo`: data without money (OP_RETURN) beside a payment, as some payees ask for: `[friends, own, memo]`.
-  A tier with `listed_for` wants it in a list, like everything else.
+- `anyone`: any output that has an address, this wallet, and invoices if `limits.swaps` is set;
+- `memo`: a zero-value data output (OP_RETURN) next to a payment, which some payees require: `[friends, own, memo]`.
+  For a tier with `listed_for`, `memo` must be in a list like any other destination.
 
-Any other output without an address fits a tier only where its script is named.
-For a deny rule, `anyone` is that output too.
+Any other output without an address matches a tier only if its script is named.
+In a deny rule, `anyone` matches such outputs too.
 
 ### Coins
 
-`coins_only`, `coins_any` and the lists under `coins:` take `TXID:INDEX`, or `own/BRANCH/INDEX` for every coin on that
+`coins_only`, `coins_any` and the lists under `coins:` take `TXID:INDEX`, `own/BRANCH/INDEX` for every coin on that
 address of this wallet, or the name of a list under `coins:`.
 The list `frozen` is special: no spend may use a coin in it.
 
 """
 
 LATER = """\
-## One file over another
+## Extending a profile
 
-A file with `extends: NAME` lies over the profile NAME, and can only tighten it.
-Both judge each spend by themselves, and the stricter wins; what they demand of the quorum adds up.
-It may leave out whatever the base says, tiers and limits too, and may name the base's lists and coins.
-It has the base's `zone` and `evil_nodes` where it states none.
-A reason of the base begins with the base's name, because its line is of the other file.
+A file with `extends: NAME` adds to the base profile NAME, and can only tighten it.
+Both judge each spend independently, the stricter outcome wins, and their quorum requirements add up.
+The extending file may omit anything that the base sets, including tiers and limits, and may use its lists and coins.
+It inherits `zone` and `evil_nodes` unless it sets them.
+A reason from the base starts with the base's name, because its line number refers to that file.
 
 ## Intents
 
-With `intents: required`, or `intents: {from: [DEVICE, ...]}`, every spend must come with one signed intent.
-An intent is made and signed by a client device before anybody asks for the spend.
-It says the payments, the highest fee, one coin that the spend must use, and when it expires.
-It is good for one spend: two spends under one intent share that coin, so never both confirm.
+With `intents: required` or `intents: {from: [DEVICE, ...]}`, every spend must come with one signed intent.
+A client device creates and signs the intent before the spend is requested.
+It states the payments, the maximum fee, one coin that the spend must use, and an expiry time.
+It is valid for one spend: two spends under one intent share that coin, so they can never both confirm.
 
 ## The wallet's limit and this node's part
 
-A limit under `velocity` is meant for the whole wallet, but each node counts only what it signed itself.
-If *f* of the *n* nodes are evil, changing quorums of *t* can spend (n-f)/(t-f) times what one honest node lets pass.
-So a node enforces its part, `floor(limit * (t-f) / (n-f))`: half of the limit in a 2-of-3 and in a 3-of-5.
-`evil_nodes` is *f*: 1 by default where there are three nodes or more, else 0, and never more than t-1 counts,
-because nobody can be defended against t evil nodes.
-The part holds only if every honest node enforces a limit no higher.
-`assent policy lint` looks at all of their profiles together.
-A single payment above a node's part is refused however long one waits, and the reason says so.
+A limit under `velocity` applies to the whole wallet, but each node counts only what it signed itself.
+If *f* of the *n* nodes are malicious, rotating quorums of *t* can spend (n-f)/(t-f) times what one honest node allows.
+So each node enforces its part, `floor(limit * (t-f) / (n-f))`: half of the limit in a 2-of-3 or a 3-of-5.
+
+`evil_nodes` is *f*. The default is 1 with three or more nodes, and 0 otherwise.
+It is capped at t-1, because t malicious nodes can sign anything.
+The wallet's limit holds only if no honest node has a higher one.
+`assent policy lint` checks all their profiles together.
+A single payment above a node's part is always refused, and the reason says that waiting does not help.
 
 ## Windows
 
-A `window` is a length of time that looks back (`24h`), a `day`, `week`, `month` or `year` of the calendar in the
-profile's zone (or in its own `zone`), or `lifetime`.
+A `window` is a rolling duration (`24h`), a calendar `day`, `week`, `month` or `year` in the profile's time zone (or
+in the window's own `zone`), or `lifetime`.
 It limits one or more of `sum`, `count`, `fees` and `recipients`.
-They count for the whole wallet, or `per: recipient`, or `per: initiator`, who is the client that asks.
+They are counted for the whole wallet, or `per: recipient`, or `per: initiator` (the requesting client).
 
-Windows go by the policy clock.
-It never runs backwards, and never faster than the machine's monotonic clock, give or take two minutes in all.
-After a jump of the wall clock or a restart it goes on from where it stood until peers' clocks agree or the owner
+Windows use the policy clock.
+It never runs backwards, and never gets more than two minutes in total ahead of the machine's monotonic clock.
+After a restart or a jump of the wall clock, it resumes from its last value until peers' clocks agree or the owner
 confirms the time.
-What was signed counts once, fee included, and is never given back by a timeout.
+
+A signed spend counts once, fee included, and a timeout never returns its budget.
 Of spends that share a coin only the largest counts, because only one can confirm.
-After a recovery every window counts as full until its length has passed.
-A window that says `unlimited` is not limited on such a node either.
+After a recovery, every window counts as full until its length has passed.
+`velocity: unlimited` stays unlimited on a recovered node.
 
 """
 
 SWAPS = """\
 ## Lightning invoices
 
-An output that is [proven to be a swap](design/swaps.md) is a payment to the node that signed the invoice.
-Amounts, budgets, grants and intents count all that is locked, and a refund gives nothing back.
-`listed_for` wants that node itself in a list.
-Without `limits.swaps` every proof is refused; a file that extends another can only lower its values.
+An output that is [proven to be a swap](design/swaps.md) counts as a payment to the node that signed the invoice.
+Amount limits, budgets, grants and intents count the full locked amount, and a refund does not restore them.
+`listed_for` requires that the node itself is in a list.
+Without `limits.swaps`, every swap is refused; an extending file can only lower its values.
 
-| in `limits.swaps` | the most | such as |
+| in `limits.swaps` | maximum of | example |
 | --- | --- | --- |
-| `fee` | that is locked beyond the invoice's amount | `2_000sat` |
-| `fee_share` | of the same, as a share of that amount; both hold | `1%` |
-| `timeout` | time until the coins can come back, at ten minutes a block; 1,008 blocks are `7d` | `14d` |
-| `open` | swaps of one wallet that are open at once | `3` |
+| `fee` | the amount locked beyond the invoice's amount | `2_000sat` |
+| `fee_share` | that fee as a share of the invoice's amount; both limits apply | `1%` |
+| `timeout` | the time until a refund is possible, at ten minutes a block; 1,008 blocks are `7d` | `14d` |
+| `open` | the number of swaps of one wallet that are open at once | `3` |
 
-Without a source of the chain a node estimates the height from its clock and a block of 2026-02-25.
-That is block 938,343, and on signet block 293,175.
-It allows for blocks that came 3 % faster or slower, so its `timeout` widens by 11 days for each year since that block.
-On testnet4 it has no checkpoint, and refuses; on regtest it takes the request's word.
+Without a chain backend, a node estimates the height from its clock and a checkpoint of 2026-02-25.
+The checkpoint is block 938,343, and on signet block 293,175.
+The estimate allows blocks to be 3 % faster or slower, which widens `timeout` by 11 days for each year since then.
+On testnet4 there is no checkpoint, so the node refuses; on regtest it trusts the height in the request.
 
-A swap is **open** at a node once it has signed the lockup, or has seen it signed.
-It ends when a later proof shows its preimage, as the client's proofs do, or when its height has surely come.
-No node looks for claims on the chain, so a swap that was cancelled or never sent stays open until that height.
+A swap is **open** at a node once the node has signed the lockup or has seen it signed.
+It ends when a later proof reveals its preimage, as the client's proofs do, or when its refund height is certainly
+reached.
+Nodes do not watch the chain for claims, so a swap that was cancelled or never broadcast stays open until that height.
 
-In a golden case, `pay: {invoices: 50_400sat}` or a listed node says what is locked.
-`swap: {fee: 400sat, timeout: 7d, open: 2, expired: true, twice: true}` says how; `refund: true` spends a lockup.
+In a test case, `pay: {invoices: 50_400sat}` or a listed node gives the locked amount.
+`swap: {fee: 400sat, timeout: 7d, open: 2, expired: true, twice: true}` describes the swap; `refund: true` spends a
+lockup.
 `who-can` and `lint` count a provider's fee as paid to the payee.
 
 ### Refunds
 
-A refund pays this wallet alone, and is judged as any spend to `own`.
-Where that does not let it pass, the owner is asked, and only the baseline, `fee.max` and `fee.max_rate` count.
-So no budget, deny rule, tier, intent, expired invoice or missing `limits.swaps` keeps coins locked.
-A freeze and `receive_only` do.
+A refund pays only this wallet, and is first judged like any spend to `own`.
+If that does not approve it, the owner is asked, and only the baseline, `fee.max` and `fee.max_rate` apply.
+So no budget, deny rule, tier, intent, expired invoice or missing `limits.swaps` can keep coins locked.
+A freeze and `receive_only` can.
 
 """
 
 BAD_DAYS = """\
-## Bad days
+## Freezes and rescues
 
-Any node or person of the roster can freeze a wallet at every node (`assent freeze --everywhere`).
-Each node decides by its own profile for how long that holds here: as long as was asked for, and never longer than
-`freeze: {by_others_up_to: 72h}`.
-Each of them can do it once in 30 days, counted at each node, and nobody can end it earlier, the node's owner included.
-To let others freeze for less long is a looser policy, and waits like any other.
+Any node or approver in the roster can freeze a wallet at every node (`assent freeze --everywhere`).
+At each node the freeze lasts as long as requested, up to that node's `freeze: {by_others_up_to: 72h}`.
+Each party can do this once in 30 days, counted at each node.
+Nobody can end such a freeze early, not even the node's owner.
+Shortening `by_others_up_to` loosens the policy, and is delayed like any other loosening.
 
-A spend all of whose outputs go to `rescue.to` is judged twice, as any other and by the rescue alone.
-The milder counts.
-By the rescue alone count the baseline, the deny rules, its own `fee`, and the yes of the owner, whom it always asks.
-Budgets, amounts, other fees, tiers, grants, intents and a freeze are nothing to it.
-So it works on the worst day, and on a node that was just rebuilt from its words.
-Where one file lies over another the rescue goes only where both say, and never where the base says nothing of one.
+A spend whose outputs all go to `rescue.to` is judged twice: as an ordinary spend, and as a rescue.
+The more permissive judgement wins.
+A rescue is subject to the baseline, the deny rules and its own `fee`, and always needs the owner's approval.
+Budgets, amount limits, other fee limits, tiers, grants, intents and freezes do not apply.
+It therefore works in an emergency, and on a node that was just recovered from its seed phrase.
+With `extends`, a rescue may pay only destinations that both files allow, and none if the base has no `rescue`.
 
 """

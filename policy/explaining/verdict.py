@@ -1,4 +1,4 @@
-"""A verdict in prose: the outcome, each reason with its rule, line and fact, and what would change it."""
+"""Explains a verdict: the outcome, each reason with its rule and line, and what would change it."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ _HEADS = {
 
 @dataclass(frozen=True, slots=True)
 class Explained:
-    """One reason: what it speaks for, its tag and line, the fact, and what would change it ("": nothing need).
+    """One reason with its advice, which is "" if nothing needs to change.
 
-    `profile` is the name of the file that the line is of, where one extends another and that is clear.
+    `profile` names the file that `line` refers to, if the policy has several layers and the layer is
+    unambiguous.
     """
 
     outcome: Outcome
@@ -36,8 +37,8 @@ class Explained:
 
 
 def explained(judgement: Judgement, profile: Profile, facts: Facts) -> tuple[Explained, ...]:
-    """Every reason of a judgement, strictest first, each once."""
-    found = [
+    """Return the distinct reasons of a judgement with their advice, strictest first."""
+    reasons = [
         Explained(
             reason.outcome,
             reason.tag,
@@ -48,7 +49,7 @@ def explained(judgement: Judgement, profile: Profile, facts: Facts) -> tuple[Exp
         )
         for reason in judgement.reasons
     ]
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(reasons))
 
 
 def _whose(reason: Reason, profile: Profile) -> str:
@@ -57,7 +58,7 @@ def _whose(reason: Reason, profile: Profile) -> str:
 
 
 def explain(judgement: Judgement, profile: Profile, facts: Facts) -> tuple[str, ...]:
-    """The verdict in lines: the outcome first, then each reason and what would change it."""
+    """Return a verdict as lines of text: the outcome, then each reason with its advice."""
     reasons = explained(judgement, profile, facts)
     against = [reason for reason in reasons if reason.outcome is not Outcome.APPROVE]
     head = f"{_HEADS[judgement.outcome]}, by policy {profile.name}"
@@ -73,7 +74,7 @@ def explain(judgement: Judgement, profile: Profile, facts: Facts) -> tuple[str, 
 
 
 def _quorum(conditions: Conditions, facts: Facts) -> list[str]:
-    """What is demanded of those who sign, where that is more than the key itself does."""
+    """Describe the quorum requirements that go beyond the wallet's threshold."""
     more = Conditions(
         conditions.need_nodes if conditions.need_nodes > facts.wallet.approvals else 0,
         conditions.roles,

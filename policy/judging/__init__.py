@@ -1,1 +1,1 @@
-"""Facts and a profile in, a judgement out: rules, conditions, tiers."""
+"""The rules, conditions and tiers that turn a profile and facts into a judgement."""

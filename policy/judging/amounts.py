@@ -1,4 +1,4 @@
-"""The rules about fee and amount that every spend must keep, written as those of `policy.judging.rules` are."""
+"""The fee and amount rules that apply to every spend. They follow the conventions of `policy.judging.rules`."""
 
 from __future__ import annotations
 
@@ -27,55 +27,56 @@ from policy.profile.wording import sats
 def _above(profile: Profile, setting: Setting[int], value: int, what: str) -> Findings:
     limit = profile.value(setting)
     if limit is not None and value > limit:
-        yield Finding(profile.line(setting), f"{what} {sats(value)}; the most is {sats(limit)}")
+        yield Finding(profile.line(setting), f"{what} {sats(value)}; the maximum is {sats(limit)}")
 
 
 def fee_max(profile: Profile, facts: Facts) -> Findings:
-    """The fee is not above a fixed amount."""
+    """Require that the fee is not above the maximum."""
     yield from _above(profile, FEE_MAX, facts.spend.fee_sats, "the fee is")
 
 
 def fee_min(profile: Profile, facts: Facts) -> Findings:
-    """The fee is not below a fixed amount."""
+    """Require that the fee is not below the minimum."""
     limit = profile.value(FEE_MIN)
     if limit is not None and facts.spend.fee_sats < limit:
         yield Finding(
-            profile.line(FEE_MIN), f"the fee is {sats(facts.spend.fee_sats)}; the least is {sats(limit)}"
+            profile.line(FEE_MIN), f"the fee is {sats(facts.spend.fee_sats)}; the minimum is {sats(limit)}"
         )
 
 
 def fee_rate_max(profile: Profile, facts: Facts) -> Findings:
-    """The fee rate is not above the limit."""
+    """Require that the fee rate is not above the maximum."""
     limit, spend = profile.value(FEE_MAX_RATE), facts.spend
     if limit is not None and spend.fee_sats * 1000 > limit * spend.signed_vsize:
         yield Finding(
             profile.line(FEE_MAX_RATE),
-            f"the fee is {wording.fee_words(spend)}; the most is {wording.rate(limit)}",
+            f"the fee is {wording.fee_words(spend)}; the maximum is {wording.rate(limit)}",
         )
 
 
 def fee_rate_min(profile: Profile, facts: Facts) -> Findings:
-    """The fee rate is not so low that the spend would hang unconfirmed."""
+    """Require the minimum fee rate, so that the spend does not stay unconfirmed."""
     limit, spend = profile.value(FEE_MIN_RATE), facts.spend
     if limit is not None and spend.fee_sats * 1000 < limit * spend.most_vsize:
         yield Finding(
             profile.line(FEE_MIN_RATE),
-            f"the fee is {wording.fee_words(spend)}; the least is {wording.rate(limit)}",
+            f"the fee is {wording.fee_words(spend)}; the minimum is {wording.rate(limit)}",
         )
 
 
 def fee_share(profile: Profile, facts: Facts) -> Findings:
-    """The fee is in proportion to what it is paid for."""
+    """Require that the fee is at most the allowed share of the amount sent."""
     limit, spend = profile.value(FEE_MAX_SHARE), facts.spend
     if limit is None:
         return
     sent = bool(spend.outputs_to_others)
     base_sats = spend.sent_sats if sent else spend.change_sats
     if spend.fee_sats * 10_000 > limit * base_sats:
-        what = "is sent" if sent else "comes back"
+        what = "is sent" if sent else "is returned"
         yield Finding(
             profile.line(FEE_MAX_SHARE),
-            f"the fee is {sats(spend.fee_sats)} where {sats(base_sats)} {what}; the most is {wording.share(limit)}",
+            f"the fee is {sats(spend.fee_sats)} and {sats(base_sats)} {what}; "
+            f"the maximum is {wording.share(limit)}",
         )
 
 
@@ -83,31 +84,29 @@ def fee_share(profile: Profile, facts: Facts) -> Findings:
 
 
 def amount_sent(profile: Profile, facts: Facts) -> Findings:
-    """Others do not receive more than the limit of one spend."""
+    """Require that the amount sent to others is within the limit per spend."""
     yield from _above(profile, AMOUNT_SENT, facts.spend.sent_sats, "others receive")
 
 
 def amount_total(profile: Profile, facts: Facts) -> Findings:
-    """No more leaves the wallet, fee included, than the limit of one spend."""
-    yield from _above(profile, AMOUNT_TOTAL, facts.leaving_sats, "with the fee there leaves")
+    """Require that the amount sent plus the fee is within the limit per spend."""
+    yield from _above(profile, AMOUNT_TOTAL, facts.leaving_sats, "the total with the fee is")
 
 
 def amount_output(profile: Profile, facts: Facts) -> Findings:
-    """No single output to others carries more than the limit."""
+    """Require that each output to others is within the limit per output."""
     for output in facts.spend.outputs_to_others:
         yield from _above(profile, AMOUNT_OUTPUT, output.amount_sats, f"output {output.index} carries")
 
 
 def _balance_sats(profile: Profile, facts: Facts, setting: Setting[int]) -> int | Finding:
     if facts.chain is None:
-        return Finding(
-            profile.line(setting), "the balance is not known: this node has no source for the chain"
-        )
+        return Finding(profile.line(setting), "the balance is unknown: this node has no chain backend")
     return facts.chain.balance_sats
 
 
 def amount_share(profile: Profile, facts: Facts) -> Findings:
-    """What leaves is not more than a share of the wallet's balance."""
+    """Require that the spend takes at most the allowed share of the wallet's balance."""
     limit = profile.value(AMOUNT_SHARE)
     if limit is None:
         return
@@ -117,12 +116,13 @@ def amount_share(profile: Profile, facts: Facts) -> Findings:
     elif facts.leaving_sats * 10_000 > limit * balance:
         yield Finding(
             profile.line(AMOUNT_SHARE),
-            f"there leaves {sats(facts.leaving_sats)} of {sats(balance)}; the most is {wording.share(limit)}",
+            f"the spend takes {sats(facts.leaving_sats)} of {sats(balance)}; "
+            f"the maximum is {wording.share(limit)}",
         )
 
 
 def amount_keep(profile: Profile, facts: Facts) -> Findings:
-    """Enough stays in the wallet."""
+    """Require that the minimum balance remains after the spend."""
     limit = profile.value(AMOUNT_KEEP)
     if limit is None:
         return
@@ -131,4 +131,4 @@ def amount_keep(profile: Profile, facts: Facts) -> Findings:
         yield balance
     elif balance - facts.leaving_sats < limit:
         stays = max(0, balance - facts.leaving_sats)
-        yield Finding(profile.line(AMOUNT_KEEP), f"there stays {sats(stays)}; the least is {sats(limit)}")
+        yield Finding(profile.line(AMOUNT_KEEP), f"{sats(stays)} would remain; the minimum is {sats(limit)}")

@@ -1,8 +1,7 @@
-"""What a condition is: a key of the language, how its value is read, when it holds, and which value is narrower.
+"""The definition of a condition: its key, its parser, its check, and an ordering of its values.
 
-A condition holds, does not hold, or cannot be decided. All of a tier's conditions must hold for the tier to fit,
-and one that cannot be decided does not; all of a deny rule's must hold for it to refuse, and one that cannot be
-decided does.
+A condition is true, false or undecidable. A tier matches only if all its conditions are true. A deny rule
+refuses unless one of its conditions is false, so an undecidable condition fails closed in both cases.
 """
 
 from __future__ import annotations
@@ -22,15 +21,15 @@ from policy.profile.values import Value
 
 V = TypeVar("V", bound=Value)
 
-CHAIN = "the chain, as this node's own source tells it"
-"""Where a fact comes from that no node has by itself."""
+CHAIN = "this node's own chain backend"
+"""The source of the facts that a node cannot know without a chain backend."""
 
 WHEN = "when"
 LIMITS = "limits"
 
 
 class Said(Struct, frozen=True):
-    """What a condition says of a spend: whether it holds (None: that cannot be decided), and the fact in words."""
+    """The result of checking a condition: `holds` (None if undecidable) and a description of the relevant fact."""
 
     holds: bool | None
     text: str
@@ -38,10 +37,10 @@ class Said(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One key of a `when:`, an `unless:` or a tier's `limits:`.
+    """One key allowed under `when:`, `unless:` or a tier's `limits:`.
 
-    `narrower(a, b)` says that whatever fits value `a` surely fits value `b`. `places` says where it may stand:
-    `when` (of tiers and deny rules, and their `unless`) and a tier's `limits`. `source` is where its fact comes from.
+    `narrower(a, b)` is True if every spend that matches value `a` also matches `b`. `places` lists the sections
+    that accept the key; `when` includes `unless`. `source` describes where the checked fact comes from.
     """
 
     key: str
@@ -58,7 +57,7 @@ class Condition:
 def typed(
     kind: type[V], check: Callable[[V, Profile, Facts], Said]
 ) -> Callable[[Value, Profile, Facts], Said]:
-    """A check of one kind of value as a check of any: the reader has seen to it that no other kind comes."""
+    """Adapt a check for values of type `kind` to the generic signature. The parser guarantees the type."""
 
     def run(value: Value, profile: Profile, facts: Facts) -> Said:
         assert isinstance(value, kind)
@@ -68,7 +67,7 @@ def typed(
 
 
 def ordered(kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value, Value], bool]:
-    """`narrower` of one kind of value; values of two kinds are never compared."""
+    """Adapt a `narrower` for values of type `kind` to the generic signature. Other types compare as False."""
 
     def run(a: Value, b: Value) -> bool:
         return isinstance(a, kind) and isinstance(b, kind) and narrower(a, b)
@@ -77,7 +76,7 @@ def ordered(kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value,
 
 
 Measure = Callable[[Profile, Facts], "int | str"]
-"""Measures a spend; a text says why it cannot be measured here."""
+"""A function that measures a spend, or returns a string explaining why it cannot."""
 
 
 def _bound(
@@ -92,7 +91,9 @@ def _bound(
             return Said(not upper, f"{fact}, more than {unit.show(limit)}")
         return Said(
             upper,
-            f"{fact}; the most is {unit.show(limit)}" if upper else f"{fact}, not above {unit.show(limit)}",
+            f"{fact}; the maximum is {unit.show(limit)}"
+            if upper
+            else f"{fact}, not above {unit.show(limit)}",
         )
 
     return check
@@ -108,9 +109,10 @@ def measured(
     *,
     tags: tuple[str, str],
 ) -> tuple[Condition, Condition]:
-    """Two conditions for one measure: `NAME_up_to`, which may also be a tier's limit, and `NAME_above`.
+    """Build the two conditions for one measure: `NAME_up_to`, which may also be a tier's limit, and
+    `NAME_above`.
 
-    `what` begins the fact in words ("others receive"), `meaning` the sentence of the reference ("others receive").
+    `what` starts the text of a reason, and `meaning` starts the entry on the reference page.
     """
     read = read_unit(unit)
     example = unit.example.split("`")[1]
@@ -130,13 +132,13 @@ def measured(
 def at_least(
     key: str, unit: Unit[int], measure: Measure, what: str, meaning: str, source: str, *, tag: str
 ) -> Condition:
-    """A condition that a measure is not below a value; it may also be a tier's limit."""
+    """Build a condition that sets a minimum for a measure. It may also be a tier's limit."""
 
     def run(least: int, profile: Profile, facts: Facts) -> Said:
         amount = measure(profile, facts)
         if isinstance(amount, str):
             return Said(None, amount)
-        return Said(amount >= least, f"{what} {unit.show(amount)}; the least is {unit.show(least)}")
+        return Said(amount >= least, f"{what} {unit.show(amount)}; the minimum is {unit.show(least)}")
 
     return Condition(
         key, tag, f"{meaning} at least this", unit.example.split("`")[1], source, read_unit(unit), typed(int, run),
@@ -145,22 +147,22 @@ def at_least(
 
 
 def flag(key: str, tag: str, meaning: str, source: str, check: Callable[[Profile, Facts], Said]) -> Condition:
-    """A condition that is either true or false of a spend; written `KEY: true` or `KEY: false`."""
+    """Build a boolean condition, written `KEY: true` or `KEY: false`."""
 
     def run(value: Value, profile: Profile, facts: Facts) -> Said:
-        said = check(profile, facts)
-        return said if value or said.holds is None else Said(not said.holds, said.text)
+        result = check(profile, facts)
+        return result if value or result.holds is None else Said(not result.holds, result.text)
 
     return Condition(key, tag, meaning, "true", source, read_flag, run, lambda a, b: a == b)
 
 
 def read_flag(node: Node, _context: Context) -> Value:
-    """`true` or `false`, as 1 or 0."""
+    """Parse `true` or `false` as 1 or 0."""
     return int(read_bool(node))
 
 
 def check(condition: Condition, clause: Clause, profile: Profile, facts: Facts) -> Said:
-    """What a clause says of a spend; one that fails cannot be decided. Names the kind of fault, never its text."""
+    """Check one clause. An exception makes it undecidable; only the exception's type is reported, never its text."""
     try:
         return condition.check(clause.value, profile, facts)
     except Exception as fault:

@@ -1,4 +1,4 @@
-"""The table of all conditions, by key: what a `when:`, an `unless:` and a tier's `limits:` can say."""
+"""The table of all conditions allowed under `when:`, `unless:` and a tier's `limits:`."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from policy.profile.profile import Clause, Profile
 CONDITIONS: dict[str, Condition] = {
     condition.key: condition for condition in (*PAYING, *AMOUNTS, *TIMES, *COINS, *PEOPLE, *WAYS)
 }
-"""Every condition there is, in the order of the reference page."""
+"""All conditions by key, in the order of the reference page."""
 
 
 def said_of(clause: Clause, profile: Profile, facts: Facts) -> Said:
-    """What a clause says of a spend."""
+    """Check one clause against a spend."""
     return check(CONDITIONS[clause.key], clause, profile, facts)

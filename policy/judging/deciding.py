@@ -1,4 +1,4 @@
-"""What the first tier that fits demands: a grant, the owner's yes, other people's, a delay, and of the quorum."""
+"""Applies the action of the matching tier: grants, approvals, delays and quorum requirements."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from policy.verdict import Outcome, Reason
 
 
 class Decided(Struct, frozen=True):
-    """What one tier leads to: its reasons, its demands, and what must be remembered with a signature."""
+    """The result of applying one tier: its reasons, its open requirements, and the grant to book with a signature."""
 
     reasons: tuple[Reason, ...]
     conditions: Conditions = NO_DEMANDS
@@ -30,14 +30,14 @@ class Decided(Struct, frozen=True):
 
 
 def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
-    """What a tier that fits, and whose limits are kept, says of this spend."""
+    """Apply the action of a matching tier to a spend. The caller checks the tier's limits."""
     action, demands = tier.then, tier.quorum or NO_DEMANDS
     if action.refuse or action.freeze:
-        tag, word = (tags.FREEZE, "freezes the wallet") if action.freeze else (tags.TIER, "refuses")
-        reason = Reason(tag, tier.line, f"tier `{tier.name}` {word}", Outcome.REFUSE)
+        tag, verb = (tags.FREEZE, "freezes the wallet") if action.freeze else (tags.TIER, "refuses")
+        reason = Reason(tag, tier.line, f"tier `{tier.name}` {verb}", Outcome.REFUSE)
         return Decided((reason,), demands, freezes=action.freeze)
-    wanted = action.grant or (action.ask is not None and action.ask.owner)
-    covered = covering(profile, facts) if wanted else Covered()
+    grant_applies = action.grant or (action.ask is not None and action.ask.owner)
+    covered = covering(profile, facts) if grant_applies else Covered()
     if action.grant and covered.grant is None:
         return Decided(
             tuple(
@@ -51,10 +51,11 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
         demands = demands.with_these(covered.conditions)
         text = f"tier `{tier.name}`: {covered.text}"
         reasons.append(Reason(tags.GRANT, tier.line, text, Outcome.APPROVE))
-    # A grant is the owner's yes given beforehand: it answers for nobody else, and not where the tier asks for both.
+    # A grant is the owner's approval in advance. It does not replace other approvers, nor the owner if the tier
+    # requires both a grant and an approval.
     answered = covered.grant is not None and not action.grant
-    asked = [] if action.ask is None else _asked(tier, action.ask, facts, answered=answered)
-    waited, until_ms = ([], None) if action.wait is None else _waited(tier, action.wait, facts)
+    asked = [] if action.ask is None else _approval_reasons(tier, action.ask, facts, answered=answered)
+    waited, until_ms = ([], None) if action.wait is None else _delay_reasons(tier, action.wait, facts)
     reasons += [*asked, *waited]
     if not reasons:
         reasons.append(Reason(tags.TIER, tier.line, f"tier `{tier.name}` approves", Outcome.APPROVE))
@@ -74,104 +75,121 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     )
 
 
-_IN_DOUBT = "how old a yes is cannot be told before the clock is confirmed"
+_CLOCK_UNTRUSTED = "the age of an approval is unknown until the clock is confirmed"
 
 
-def _in_doubt(facts: Facts) -> bool:
+def _clock_untrusted(facts: Facts) -> bool:
     return facts.clock is None or facts.clock.in_doubt
 
 
-def _asked(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> list[Reason]:
-    """The yes of all who must give it, a reason each; of the owner none where a grant answered already."""
-    found = []
+def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> list[Reason]:
+    """Return a reason for each required approval. `answered` is True if a grant replaces the owner's approval."""
+    reasons = []
     if ask.owner and not answered:
-        found.append(_owner(tier, ask, facts))
-    return found if not ask.people.groups and not ask.distinct else found + _people(tier, ask, facts)
+        reasons.append(_owner(tier, ask, facts))
+    return reasons if not ask.people.groups and not ask.distinct else reasons + _people(tier, ask, facts)
 
 
 def _people(tier: Tier, ask: Ask, facts: Facts) -> list[Reason]:
-    """The people's part: those of the roles named, or everyone of the roster where only a number is named."""
-    found = []
+    """Return the reasons about approvers: those with the named roles, or all of them if only `distinct` is set."""
+    reasons = []
     roles = {role for role, _ in ask.people.groups}
-    no = next(
-        (said for said in facts.people if not said.yes and (not roles or roles & set(said.roles))), None
+    rejection = next(
+        (reply for reply in facts.people if not reply.yes and (not roles or roles & set(reply.roles))), None
     )
-    if no is not None:
-        found.append(
-            Reason(tags.PERSON_NO, tier.line, f"{shown(no.name)} said no to this spend", Outcome.REFUSE)
+    if rejection is not None:
+        reasons.append(
+            Reason(tags.PERSON_NO, tier.line, f"{shown(rejection.name)} rejected this spend", Outcome.REFUSE)
         )
-    counted = tuple(said for said in approvers(facts, ask.within_ms) if not roles or roles & set(said.roles))
-    why = unknown(facts) or (_IN_DOUBT if ask.within_ms is not None and _in_doubt(facts) else "")
+    counted = tuple(
+        reply for reply in approvers(facts, ask.within_ms) if not roles or roles & set(reply.roles)
+    )
+    why = unknown(facts) or (
+        _CLOCK_UNTRUSTED if ask.within_ms is not None and _clock_untrusted(facts) else ""
+    )
     lacking = missing(ask.people, counted)
     if lacking:
-        found.append(
+        reasons.append(
             Reason(
                 tags.ASK_PEOPLE,
                 tier.line,
-                f"tier `{tier.name}` asks people: {'; '.join(lacking)}{why and f' ({why})'}",
+                f"tier `{tier.name}` needs approvers: {'; '.join(lacking)}{why and f' ({why})'}",
                 Outcome.ASK,
             )
         )
     if len(counted) < ask.distinct:
-        text = f"tier `{tier.name}` asks {ask.distinct} different people; {len(counted)} said yes{why and f' ({why})'}"
-        found.append(Reason(tags.ASK_DISTINCT, tier.line, text, Outcome.ASK))
-    if not found:
-        found.append(
+        text = (
+            f"tier `{tier.name}` needs {ask.distinct} different approvers; "
+            f"{len(counted)} approved{why and f' ({why})'}"
+        )
+        reasons.append(Reason(tags.ASK_DISTINCT, tier.line, text, Outcome.ASK))
+    if not reasons:
+        reasons.append(
             Reason(
                 tags.ASK_PEOPLE,
                 tier.line,
-                f"tier `{tier.name}` asks people, and they said yes",
+                f"tier `{tier.name}` has all the approvers it needs",
                 Outcome.APPROVE,
             )
         )
-    return found
+    return reasons
 
 
 def _owner(tier: Tier, ask: Ask, facts: Facts) -> Reason:
-    said = facts.owner_said
-    if said is None or not said.yes:
+    reply = facts.owner_said
+    if reply is None or not reply.yes:
         return Reason(tags.ASK, tier.line, f"tier `{tier.name}` asks the owner", Outcome.ASK)
-    if ask.within_ms is not None and _in_doubt(facts):
-        text = f"tier `{tier.name}` asks the owner again: {_IN_DOUBT}"
+    if ask.within_ms is not None and _clock_untrusted(facts):
+        text = f"tier `{tier.name}` asks the owner again: {_CLOCK_UNTRUSTED}"
         return Reason(tags.ASK, tier.line, text, Outcome.ASK)
-    if ask.within_ms is not None and (facts.clock is None or facts.clock.now_ms > said.at_ms + ask.within_ms):
-        text = f"tier `{tier.name}` asks the owner again: the yes is older than {duration(ask.within_ms)}"
+    if ask.within_ms is not None and (
+        facts.clock is None or facts.clock.now_ms > reply.at_ms + ask.within_ms
+    ):
+        text = (
+            f"tier `{tier.name}` asks the owner again: the approval is older than {duration(ask.within_ms)}"
+        )
         return Reason(tags.ASK, tier.line, text, Outcome.ASK)
-    if said.unlocked and not tier.unlocked:
-        text = f"tier `{tier.name}` asks the owner again: the yes came without the passphrase"
+    if reply.unlocked and not tier.unlocked:
+        text = f"tier `{tier.name}` asks the owner again: the approval came without the passphrase"
         return Reason(tags.ASK, tier.line, text, Outcome.ASK)
-    if ask.match and not said.matched:
-        text = f"tier `{tier.name}` asks the owner for the number that the asking device shows"
+    if ask.match and not reply.matched:
+        text = f"tier `{tier.name}` asks the owner for the number shown on the requesting device"
         return Reason(tags.ASK_NUMBER, tier.line, text, Outcome.ASK)
-    return Reason(tags.ASK, tier.line, f"tier `{tier.name}` asks, and the owner said yes", Outcome.APPROVE)
+    return Reason(tags.ASK, tier.line, f"tier `{tier.name}` asks, and the owner approved", Outcome.APPROVE)
 
 
-def _waited(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], int | None]:
-    """How far the delay is, and when to look again."""
-    no = next((said for said in facts.people if not said.yes and set(said.roles) & set(wait.cancel)), None)
-    if no is not None:
+def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], int | None]:
+    """Return the reasons about the tier's delay, and the time at which to judge again, if any."""
+    rejection = next(
+        (reply for reply in facts.people if not reply.yes and set(reply.roles) & set(wait.cancel)), None
+    )
+    if rejection is not None:
         return [
-            Reason(tags.WAIT_CANCELLED, tier.line, f"{shown(no.name)} cancelled it", Outcome.REFUSE)
+            Reason(
+                tags.WAIT_CANCELLED,
+                tier.line,
+                f"{shown(rejection.name)} cancelled this spend",
+                Outcome.REFUSE,
+            )
         ], None
     if facts.clock is None:
-        return [Reason(tags.WAIT, tier.line, "this node has no clock to wait by", Outcome.REFUSE)], None
+        return [
+            Reason(tags.WAIT, tier.line, "this node has no clock to time the delay", Outcome.REFUSE)
+        ], None
     now_ms = facts.clock.now_ms
     since_ms = now_ms if facts.waiting_since_ms is None else facts.waiting_since_ms
     until_ms = since_ms + wait.delay_ms
     if wait.expires_ms is not None and now_ms >= since_ms + wait.expires_ms:
-        text = f"tier `{tier.name}` gave it {duration(wait.expires_ms)}, and they are over"
+        text = f"tier `{tier.name}`: the spend expired after {duration(wait.expires_ms)}"
         return [Reason(tags.WAIT_EXPIRED, tier.line, text, Outcome.REFUSE)], None
     if wait.expires_ms is not None and now_ms >= until_ms and facts.clock.in_doubt:
-        # The policy clock may lie behind. A refusal would end the request, and the owner may yet confirm the time.
-        text = f"tier `{tier.name}` let it wait; whether its time is over cannot be told before the clock is confirmed"
+        # The policy clock may be behind. Wait, because a refusal would end the request before the owner can
+        # confirm the time.
+        text = f"tier `{tier.name}`: cannot tell whether the spend has expired until the clock is confirmed"
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], None
     if now_ms < until_ms:
         text = (
-            f"tier `{tier.name}` lets it wait {duration(wait.delay_ms)}: {remaining(until_ms - now_ms)} more"
+            f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}: {remaining(until_ms - now_ms)} left"
         )
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], until_ms
-    return [
-        Reason(
-            tags.WAIT, tier.line, f"tier `{tier.name}` let it wait, and the delay is over", Outcome.APPROVE
-        )
-    ], None
+    return [Reason(tags.WAIT, tier.line, f"tier `{tier.name}`: the delay is over", Outcome.APPROVE)], None

@@ -1,4 +1,4 @@
-"""What a judgement rests on: only what this node itself read, keeps or checked."""
+"""The inputs of a judgement. They contain only what this node has parsed, stored or verified itself."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from taproot import Locks, Network, OutPoint, Spend
 
 
 class WalletFacts(Struct, frozen=True):
-    """The wallet as this node's own records have it.
+    """The wallet according to this node's records.
 
-    `known` says that its keygen is complete. `next_index` holds the first unused index of branch 0 and of branch 1,
-    and `gap_limit` how far beyond it an output still counts as found by every wallet that watches. `roles` are the
-    roles of all n members, and `me` is this node's. `t` is how many nodes sign at least by the ordinary way. `way`
-    is the way of the spend in question; None means the ordinary one of a wallet that any t nodes can spend. `leaves`
-    says of each recovery leaf how many nodes sign by it at least.
+    `known` is True once key generation is complete. `next_index` has the first unused index of branches 0 and
+    1, and `gap_limit` is how far beyond it a watching wallet scans. `roles` are the roles of all n members and
+    `me` is this node's. `t` is the threshold of the ordinary spending path. `way` is this spend's path; None
+    means the ordinary path of a plain t-of-n wallet. `leaves` has the minimum number of signing nodes for each
+    recovery leaf.
     """
 
     known: bool
@@ -40,26 +40,26 @@ class WalletFacts(Struct, frozen=True):
 
     @property
     def approvals(self) -> int:
-        """How many nodes sign a spend at least, by its way."""
+        """The minimum number of nodes that sign on this spend's path."""
         return self.t if self.way is None else self.way.approvals
 
     @property
     def most(self) -> int:
-        """How many nodes can sign a spend together, by its way."""
+        """The maximum number of nodes that can sign together on this spend's path."""
         return self.n if self.way is None else self.way.most
 
     @property
     def signing_roles(self) -> tuple[str, ...]:
-        """The roles of the nodes that have a part in the spend's way."""
+        """The roles of the nodes that take part in this spend's path."""
         return self.roles if self.way is None else self.way.roles
 
 
 class WayFacts(Struct, frozen=True):
-    """The way by which a spend is to be made: the wallet's ordinary one, or a recovery leaf.
+    """A spending path: the wallet's ordinary one, or a recovery leaf.
 
-    `leaf` is its name, "" for the ordinary way. `approvals` is how many nodes sign at least, `most` how many can sign
-    together, `roles` those of the nodes that have a part in it. `outsiders` are the names of participants that are no
-    nodes and may have one too.
+    `leaf` is the leaf's name, or "" for the ordinary path. `approvals` and `most` are the minimum and maximum
+    numbers of signing nodes, and `roles` are the roles of the nodes in the path. `outsiders` names its
+    participants that are not nodes.
     """
 
     leaf: str
@@ -70,14 +70,14 @@ class WayFacts(Struct, frozen=True):
 
 
 class CoinFacts(Struct, frozen=True):
-    """Where a coin stands in the chain: its block's height and time, or None where it is not in a block."""
+    """The height and time of the block that confirmed a coin; both are None if it is unconfirmed."""
 
     height: int | None
     at_ms: int | None
 
 
 class ChainFacts(Struct, frozen=True):
-    """The chain as a source that this node trusts tells it; `where` names the source."""
+    """The chain state reported by a backend that this node trusts. `where` names the backend."""
 
     tip_height: int
     tip_at_ms: int
@@ -87,7 +87,7 @@ class ChainFacts(Struct, frozen=True):
 
 
 class PersonSaid(Struct, frozen=True):
-    """What a person of the roster signed about this very spend, and when that arrived by the policy clock."""
+    """An approver's signed approval or rejection of this spend, and its arrival time by the policy clock."""
 
     name: str
     roles: tuple[str, ...]
@@ -96,9 +96,10 @@ class PersonSaid(Struct, frozen=True):
 
 
 class OwnerSaid(Struct, frozen=True):
-    """The owner's standing answer to this very spend: when, by the policy clock, and with the right number or not.
+    """The owner's current approval or rejection of this spend, and its time by the policy clock.
 
-    `unlocked` says that it came from an unlocked terminal, without the passphrase.
+    `matched` is True if it came with the correct number, `unlocked` if it came from an unlocked terminal
+    without the passphrase.
     """
 
     yes: bool
@@ -108,14 +109,14 @@ class OwnerSaid(Struct, frozen=True):
 
 
 class Facts(Struct, frozen=True, dict=True):
-    """Everything about one request at this moment. None stands for a fact that has no source here.
+    """Everything known about one request at this moment. None means that this node has no source for a fact.
 
-    `initiator` is the client that asks, `initiator_person` the person it belongs to ("" if nobody's) with their
-    roles. `owner_said` is the owner's answer about this PSBT, `people` what others said of it. `waiting_since_ms`
-    is when this node first let it wait. `frozen` says why this node's wallet is frozen, "" where it is not.
-    `listed_since_ms` says since when a script stands in any list of the policy in force.
-    `lockups` has, by payment hash, the coins of each signed spend that locks money for an invoice of this one.
-    `open_swaps` has the refund's height of each swap that this node knows no end of, by payment hash.
+    `initiator` is the requesting client, and `initiator_person` the approver it belongs to, or "". `owner_said`
+    is the owner's reply to this PSBT and `people` are the approvers' replies. `waiting_since_ms` is when this
+    node first delayed the spend. `frozen` is the reason why the wallet is frozen here, or "". `listed_since_ms`
+    has the time since which each script has been in a list of the active policy. `lockups` maps the payment
+    hashes of this spend's invoices to the coins of each signed spend that locks funds for them. `open_swaps`
+    maps the payment hash of each swap not known to have ended to its refund height.
     """
 
     spend: Spend
@@ -140,7 +141,7 @@ class Facts(Struct, frozen=True, dict=True):
 
     @property
     def height(self) -> int | None:
-        """Where the chain stands; for an offline node, where it must stand before this spend can be mined."""
+        """The chain height or, on an air-gapped signer, the spend's locktime height. None if unknown."""
         if not self.is_offline:
             return None if self.chain is None else self.chain.tip_height
         spend = self.spend
@@ -150,16 +151,20 @@ class Facts(Struct, frozen=True, dict=True):
 
     @property
     def leaving_sats(self) -> int:
-        """What leaves the wallet: the payments and the fee."""
+        """The amount that leaves the wallet: the payments plus the fee."""
         return self.spend.sent_sats + self.spend.fee_sats
 
     def booking(self, now_ms: int, grant: bytes = b"") -> Booking:
-        """What signing this spend costs the budgets."""
-        made = self._booking
-        return made if (now_ms, grant) == (made.at_ms, b"") else replace(made, at_ms=now_ms, grant=grant)
+        """Return the booking that signing this spend at `now_ms` would add to the budgets."""
+        booking = self._booking
+        return (
+            booking
+            if (now_ms, grant) == (booking.at_ms, b"")
+            else replace(booking, at_ms=now_ms, grant=grant)
+        )
 
     def usage(self, start_ms: int, scope: Scope) -> Usage:
-        """What would count from that time on if this spend were signed now; only where there are clock and book."""
+        """Return the usage since `start_ms` if this spend were signed now. Requires `clock` and `book`."""
         assert self.clock is not None
         assert self.book is not None
         if (start_ms, scope) not in self._usages:
@@ -172,7 +177,7 @@ class Facts(Struct, frozen=True, dict=True):
 
     @cached_property
     def _booking(self) -> Booking:
-        """Made once: each limit of each window asks for it."""
+        """This spend's booking, cached because every limit of every window needs it."""
         spend = self.spend
         return Booking(
             self.spend_id,

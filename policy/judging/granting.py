@@ -1,8 +1,8 @@
-"""Whether a grant covers a spend, so that nobody need say yes to it again.
+"""Checks whether a grant covers a spend, so that the owner need not approve it again.
 
-What was used of a grant stands in the book, booked with each partial signature: a restart refills nothing, and a
-replacement of a spend counts once. Whatever is not known (the time, what was signed before a recovery, who the named
-node is) makes a grant cover nothing.
+A grant's usage is booked with each partial signature, so a restart does not reset it and a replacement counts
+once. A grant covers nothing if a needed fact is unknown: the time, what was signed before a recovery, or which
+node must sign.
 """
 
 from __future__ import annotations
@@ -20,52 +20,52 @@ from policy.profile.profile import Profile
 from policy.profile.wording import sats
 from policy.quorum import NO_DEMANDS, Conditions
 
-_NONE_FOR_IT = (tags.GRANT, "no grant is for whom it pays")
+_NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 
 
 @dataclass(frozen=True, slots=True)
 class Covered:
-    """The grant that covers a spend, if one does, and else why none: a tag and the words, each."""
+    """The grant that covers a spend or, if `grant` is None, the (tag, text) reasons in `why`."""
 
     grant: Grant | None = None
     conditions: Conditions = NO_DEMANDS
     text: str = ""
-    why: tuple[tuple[str, str], ...] = (_NONE_FOR_IT,)
+    why: tuple[tuple[str, str], ...] = (_NO_GRANT,)
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """What a node may let pass of a grant: all of it, or only its own part."""
+    """The portion of a grant that this node may approve. `whole` is True if that is the entire grant."""
 
     sum_sats: int
     payments: int
     whole: bool
 
     def of(self, amount: str) -> str:
-        """An amount of it in words, and whose it is."""
+        """Return the formatted `amount`, labelled as this node's part unless the share is the whole grant."""
         return amount if self.whole else f"this node's part, {amount}"
 
 
 @dataclass(frozen=True, slots=True)
 class GrantLeft:
-    """What is left of a grant at this node, of what it may let pass."""
+    """This node's share of a grant, and how much of it is used."""
 
     share: Share
     used: Usage
 
     @property
     def sum_sats(self) -> int:
-        """The sum that is left."""
+        """The remaining amount."""
         return max(0, self.share.sum_sats - self.used.sum_sats)
 
     @property
     def payments(self) -> int:
-        """How many payments are left."""
+        """The remaining number of payments."""
         return max(0, self.share.payments - self.used.count)
 
 
 def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
-    """What this node may let pass: the whole where one named node must sign and counts it too, else its part."""
+    """Return this node's share of a grant: all of it if one named node must sign every payment, else a fraction."""
     if grant.must_sign:
         return Share(grant.sum_sats, grant.payments, whole=True)
     parts = node_part(grant.sum_sats, profile, wallet), node_part(grant.payments, profile, wallet)
@@ -73,7 +73,7 @@ def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
 
 
 def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> GrantLeft:
-    """What is left of a grant here; nothing where this node cannot know what it used."""
+    """Return what remains of a grant at this node. Nothing remains if a recovery lost its usage."""
     share = share_of(grant, profile, wallet)
     if book.forgot(grant.made_at_ms):
         return GrantLeft(share, Usage(share.sum_sats, share.payments))
@@ -81,7 +81,7 @@ def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> 
 
 
 def until(at_ms: int) -> str:
-    """Until when something is good, in words: its last day, or the moment at which it is over."""
+    """Format an expiry time: as the last valid day if it falls on midnight UTC, else as a date and time."""
     at = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=at_ms)
     if (at.hour, at.minute, at.second) == (0, 0, 0):
         return (at - timedelta(days=1)).strftime("%Y-%m-%d")
@@ -89,7 +89,7 @@ def until(at_ms: int) -> str:
 
 
 def covering(profile: Profile, facts: Facts) -> Covered:
-    """The first grant that covers all a spend pays to others."""
+    """Return the first grant that covers all the spend's payments to others, or the reasons why none does."""
     paid = {output.payee for output in facts.spend.outputs_to_others}
     candidates = [grant for grant in facts.grants if paid == {grant.script}]
     why: list[tuple[str, str]] = []
@@ -98,7 +98,7 @@ def covering(profile: Profile, facts: Facts) -> Covered:
         if not faults:
             return Covered(grant, _conditions(grant), _text(grant, profile, facts), ())
         why += faults
-    return Covered(why=tuple(why) or (_NONE_FOR_IT,))
+    return Covered(why=tuple(why) or (_NO_GRANT,))
 
 
 def _conditions(grant: Grant) -> Conditions:
@@ -106,27 +106,30 @@ def _conditions(grant: Grant) -> Conditions:
 
 
 def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str]]:
-    """Why a grant for the right payee does not cover the spend; nothing when it does."""
+    """Return the reasons why a grant for the right payee does not cover the spend; empty if it does."""
     named = f"grant {grant.name}"
     if grant.must_sign and facts.wallet.roles.count(grant.must_sign) != 1:
-        # Two nodes of that role would each count the whole of it for themselves.
-        return [(tags.GRANT, f"{named}: not one node alone has the role {grant.must_sign} that must sign")]
+        # Two nodes with that role would each approve the full grant.
+        return [(tags.GRANT, f"{named}: exactly one node must have the required role {grant.must_sign}")]
     if facts.clock is None or facts.clock.in_doubt:
-        text = f"{named}: whether it has run out cannot be told while this node's clock is in doubt"
+        text = f"{named}: cannot check its expiry while this node's clock is untrusted"
         return [(tags.GRANT_EXPIRED, text)]
     if facts.clock.now_ms >= grant.until_ms:
-        return [(tags.GRANT_EXPIRED, f"{named}: it was good until {until(grant.until_ms)}")]
+        return [(tags.GRANT_EXPIRED, f"{named}: it was valid until {until(grant.until_ms)}")]
     if facts.book is None or facts.book.forgot(grant.made_at_ms):
-        return [(tags.GRANT_SUM, f"{named}: this node cannot know what it used of it before its recovery")]
+        return [(tags.GRANT_SUM, f"{named}: its usage before this node's recovery is unknown")]
     earlier = facts.book.booked(facts.spend_id)
     if earlier is not None and earlier.grant != grant.id:
-        # A spend is booked once: under this grant it would use up nothing, whatever it pays.
-        return [(tags.GRANT, f"{named}: this very spend was signed before, and not under it")]
+        # A spend is booked only once, so it would not be charged to this grant.
+        return [(tags.GRANT, f"{named}: this spend was already signed without this grant")]
     left, used = left_of(grant, profile, facts.wallet, facts.book), _used_with(grant, facts.book, facts)
     share, sent = left.share, facts.spend.sent_sats
     faults = []
     if used.sum_sats > share.sum_sats:
-        text = f"{named}: it pays {sats(sent)}, and left of {share.of(sats(share.sum_sats))}, is {sats(left.sum_sats)}"
+        text = (
+            f"{named}: the spend pays {sats(sent)}, but only {sats(left.sum_sats)} is left "
+            f"of {share.of(sats(share.sum_sats))}"
+        )
         faults.append((tags.GRANT_SUM, text))
     if used.count > share.payments:
         what = "are used up" if share.payments else "round down to none"
@@ -135,16 +138,14 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
 
 
 def _used_with(grant: Grant, book: Book, facts: Facts) -> Usage:
-    """What is used of a grant once this spend is; one that was signed under it already counts no second time."""
-    assert facts.clock is not None  # _faults saw to it
+    """Return the grant's usage including this spend. A spend already booked under the grant counts once."""
+    assert facts.clock is not None  # checked by _faults
     return book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, Scope.grant(grant.id))
 
 
 def _text(grant: Grant, profile: Profile, facts: Facts) -> str:
-    assert facts.book is not None  # it covers the spend
+    assert facts.book is not None  # the grant covers the spend, so there is a book
     share, used = share_of(grant, profile, facts.wallet), _used_with(grant, facts.book, facts)
     sums = f"{sats(used.sum_sats)} of {share.of(sats(share.sum_sats))}"
     counts = f"{used.count:_} of {share.payments:_} payments"
-    return (
-        f"grant {grant.name} covers it: with it {sums} and {counts} are used, until {until(grant.until_ms)}"
-    )
+    return f"grant {grant.name} covers it, using {sums} and {counts}; valid until {until(grant.until_ms)}"

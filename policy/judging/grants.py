@@ -1,4 +1,4 @@
-"""A grant: an owner's yes given once for many spends, up to a sum, to one payee, until a date."""
+"""Grants: an owner's advance approval of several spends to one payee, limited in amount and time."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """What an owner granted: up to `sum_sats` to `script` until `until_ms`, in at most `payments` spends.
+    """An owner's approval to pay `script` up to `sum_sats`, in at most `payments` spends, until `until_ms`.
 
-    `id` is 32 bytes. `must_sign` is the role of the one node that must be among the signers; each node then counts
-    the whole of the sum, and without it only its own part of it. `made_at_ms` is when the owner made it:
-    a node that was rebuilt later cannot know what it used of it, so 0 is never usable there.
+    `id` is 32 bytes. If `must_sign` is set, the one node with that role must be among the signers, and each
+    node may approve the whole amount; otherwise each approves only its share. `made_at_ms` is the creation
+    time. A node recovered after that cannot know the grant's usage, so it never accepts a grant with time 0.
     """
 
     id: bytes
@@ -24,5 +24,5 @@ class Grant:
 
     @property
     def name(self) -> str:
-        """How reasons and commands call it: enough of its id to find it."""
+        """The short id used in reasons and commands."""
         return self.id.hex()[:16]

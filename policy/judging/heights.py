@@ -1,4 +1,4 @@
-"""How high the chain is when a swap is judged: by the node's source, or else by its clock."""
+"""The block height used to judge swaps: from the chain backend, or else estimated from the clock."""
 
 from __future__ import annotations
 
@@ -7,20 +7,21 @@ from policy.profile.swap_limits import BLOCK_MS
 from taproot import Network
 
 CHECKPOINTS = {Network.MAINNET: (938_343, 1_772_055_173_000), Network.SIGNET: (293_175, 1_772_055_248_000)}
-"""A block and its time in ms, from Bitcoin Core's chain parameters (`defaultAssumeValid`, `chainTxData`).
+"""A block height and its time in ms, from Bitcoin Core's chain parameters (`defaultAssumeValid`,
+`chainTxData`).
 
-Their hashes end in 4bfad51ba5ac and 08a01ff5c329. Each release should bring newer ones.
+The block hashes end in 4bfad51ba5ac and 08a01ff5c329. Update them with each release.
 """
 DRIFT_PERCENT = 3
-"""So much faster or slower blocks may come. From block 840,000 to the checkpoint they were 0.9 % faster."""
+"""The allowed deviation in block rate. From block 840,000 to the checkpoint, blocks came 0.9 % faster."""
 
 
 def heights(facts: Facts) -> tuple[int, int] | None:
-    """The least and the most that the newest block's height is, for a spend with swaps; None where nothing tells."""
+    """Return lower and upper bounds for the tip height, or None if unknown. The spend must contain a swap."""
     if facts.chain is not None:
         return facts.chain.tip_height, facts.chain.tip_height
     output, swap = facts.spend.swaps[0]
-    if swap.invoice.network is Network.REGTEST:  # a proven invoice is of the wallet's network
+    if swap.invoice.network is Network.REGTEST:  # a proven invoice is for the wallet's network
         return output.said_height, output.said_height
     known = CHECKPOINTS.get(swap.invoice.network)
     if known is None or facts.clock is None or facts.clock.in_doubt or facts.clock.now_ms < known[1]:

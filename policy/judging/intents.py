@@ -1,4 +1,4 @@
-"""An intent: what a client device signed that it is about to ask, before anything asks for it."""
+"""Intents: a client device's signed statement of a spend, made before the spend is requested."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from taproot import OutPoint
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """A signed intent: these payments, at most this fee, with this coin, until then.
+    """A signed intent: the payments, the maximum fee, one required coin and an expiry time.
 
-    `id` is 32 bytes, the hash of all of it. `device` is the client that signed it, "" when the roster has no such
-    client. `outpoint` is the coin that the spend must use, so that two spends under one intent can never both
-    confirm. `made_at_ms` is when the device made it: a node that was rebuilt later cannot know whether it was used.
+    `id` is the intent's 32-byte hash. `device` is the signing client, or "" if it is not in the roster. The
+    spend must use `outpoint`, so two spends under one intent can never both confirm. `made_at_ms` is the
+    creation time; a node recovered after that cannot know whether the intent was used.
     """
 
     id: bytes

@@ -1,7 +1,7 @@
-"""The way back out of a swap: where the profile does not let a refund pass, the owner's yes does.
+"""Swap refunds, which the owner can approve even if the profile would refuse them.
 
-The lockup was judged and booked whole. So a refund is judged a second time, by the baseline and the highest fee and
-fee rate alone, and the milder judgement counts.
+The lockup was already judged and booked in full. A refund is therefore judged a second time, against only the
+baseline and the maximum fee and fee rate, and the more permissive judgement wins.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ _TIER = Tier("refund", (Clause("round_trip", True, 0),), (), Action(ask=Ask()), 
 def with_refund(
     everyday: Judgement, profile: Profile, facts: Facts, judge: Callable[[Profile, Facts], Judgement]
 ) -> Judgement:
-    """What a profile says of a spend that may be a refund; `everyday` is what it says of it as of any other."""
+    """Return the judgement of a spend that may be a refund. `everyday` is its judgement as an ordinary spend."""
     try:
         if everyday.freezes or not facts.spend.is_refund or facts.spend.outputs_to_others:
             return everyday
     except Exception:
         return everyday
-    refund = judge(_way(profile), facts)
+    refund = judge(_refund_profile(profile), facts)
     asks_alike = everyday.asks_owner and refund.outcome is everyday.outcome is Outcome.ASK
     if refund.outcome > everyday.outcome or asks_alike:
         return everyday
@@ -38,11 +38,11 @@ def with_refund(
 
 
 @lru_cache(maxsize=8)
-def _way(profile: Profile) -> Profile:
+def _refund_profile(profile: Profile) -> Profile:
     lifted: dict[str, Written[int | None]] = {
-        one.key: Written(None)
-        for one in SETTINGS
-        if one.key.startswith("limits.") and one not in (FEE_MAX, FEE_MAX_RATE)
+        setting.key: Written(None)
+        for setting in SETTINGS
+        if setting.key.startswith("limits.") and setting not in (FEE_MAX, FEE_MAX_RATE)
     }
     return replace(
         profile,
@@ -51,5 +51,5 @@ def _way(profile: Profile) -> Profile:
         deny=(),
         tiers=(_TIER,) if profile.base is None else (),
         intents=None,
-        base=None if profile.base is None else _way(profile.base),
+        base=None if profile.base is None else _refund_profile(profile.base),
     )

@@ -1,7 +1,7 @@
-"""The one table of everything a reason can cite: each tag, what it checks, its settings and where its fact comes from.
+"""The table of all tags that a reason can cite, with each tag's check, settings and source of facts.
 
-The judge runs the rules of this table, `docs/policy.md` is made from it, and the tests demand of each tag a spend
-that it lets pass and one that is refused citing exactly it.
+The judge runs the rules in this table, and `docs/policy.md` is generated from it. For each tag, the tests
+require one spend that passes and one that is refused with exactly that tag.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ Check = Callable[[Profile, Facts], Iterable[rules.Finding]]
 class Tag:
     """One registered tag.
 
-    `check` is the rule itself; None where the judge's own order of deny rules, tiers and the owner decides.
-    `keys` are the parts of the profile that steer it, `source` is where its fact comes from.
+    `check` is the rule, or None if the judge assigns the tag while applying deny rules, tiers and replies.
+    `keys` are the profile keys that control it, and `source` describes where its facts come from.
     """
 
     name: str
@@ -46,7 +46,7 @@ def _rule(
 
 _SPEND, _WALLET = "the transaction", "the transaction and this node's own derivation of the wallet's scripts"
 _BOOK = "this node's record of what it signed, and its policy clock"
-_INTENT = "a letter signed by a client device of the roster, and this node's record of what it signed"
+_INTENT = "a message signed by a client in the roster, and this node's record of what it signed"
 
 BASELINE = (
     _rule("wallet-known", "baseline", rules.wallet_known, "this node's records"),
@@ -103,8 +103,8 @@ VELOCITY = (
 INTENTS = tuple(
     _rule(name, "intents", check, _INTENT, keys=("intents",)) for name, check in intending.CHECKS.items()
 )
-_PROOF = "the invoice, and this node's own building of the swap's output"
-_HEIGHT = "this node's source of the chain, or else its clock and a checkpoint"
+_PROOF = "the invoice, and this node's own derivation of the swap output"
+_HEIGHT = "this node's chain backend, or else its clock and a checkpoint"
 _LOCKED = "this node's record of the swaps that were signed"
 
 SWAPS = (
@@ -121,96 +121,92 @@ SWAPS = (
 )
 
 RULES: tuple[Tag, ...] = (*BASELINE, *FEE, *AMOUNT, *VELOCITY, *INTENTS, *SWAPS)
-"""The rules that run on every spend, in the order in which reasons are given."""
+"""The rules that run on every spend, in the order of their reasons."""
 
-_SAID = "the owner's yes to this PSBT, or no to this spend id"
-_PEOPLE = "the signed letters of the roster's people about this very spend"
+_OWNER_REPLY = "the owner's approval of this PSBT, or rejection of this spend id"
+_PEOPLE = "the approvers' signed replies to this spend"
 _GRANTS = "the grants that this node's owner signed, and this node's record of what it signed"
 _QUORUM = "the signed verdicts of the quorum"
 _DEMANDS = ("tiers[].quorum",)
 
 DECISIONS = (
     Tag(
-        tags.DENY, "deny", "No deny rule holds. Their order means nothing, and nothing overrides them.",
+        tags.DENY, "deny", "Refuse if any deny rule matches. Their order does not matter, and nothing overrides them.",
         "whatever its conditions need", keys=("deny[].when", "deny[].unless"),
     ),
     Tag(
-        tags.NO_TIER, "tiers", "There are tiers at all; a profile without them refuses everything.", "the profile",
+        tags.NO_TIER, "tiers", "Refuse everything if the profile has no tiers.", "the profile",
         keys=("tiers",),
     ),
     Tag(
-        tags.UNLESS, "tiers", "Some tier that fits is not excused by its `unless`.", "whatever its conditions need",
+        tags.UNLESS, "tiers", "Require a matching tier whose `unless` does not exclude the spend.", "whatever its conditions need",
         keys=("tiers[].unless",),
     ),
     Tag(
-        tags.TIER, "tiers", "The first tier that fits says approve; one that says refuse does.", "the profile",
+        tags.TIER, "tiers", "Approve or refuse, as the first matching tier says.", "the profile",
         keys=("tiers[].then",),
     ),
     Tag(
-        tags.FREEZE, "tiers", "The first tier that fits does not freeze the wallet, which refuses as well.",
+        tags.FREEZE, "tiers", "Refuse and freeze the wallet if the first matching tier says `freeze`.",
         "the profile", keys=("tiers[].then",),
     ),
     Tag(
-        tags.ASK, "people", "Where the first tier that fits asks the owner, the owner has said yes to this very "
-        "spend, and lately enough.", _SAID, keys=("tiers[].then.ask.owner", "tiers[].then.ask.within"),
+        tags.ASK, "people", "Require the owner's approval of this spend, no older than `within`, if the tier asks " "for it.", _OWNER_REPLY, keys=("tiers[].then.ask.owner", "tiers[].then.ask.within"),
     ),
     Tag(
-        tags.ASK_NUMBER, "people", "Where the tier demands it, the owner's yes came with the number that the "
-        "asking device shows.", _SAID, keys=("tiers[].then.ask.match",),
+        tags.ASK_NUMBER, "people", "Require the number shown on the requesting device with the owner's " "approval, if the tier has `match`.", _OWNER_REPLY, keys=("tiers[].then.ask.match",),
     ),
     Tag(
-        tags.ASK_PEOPLE, "people", "Where the tier asks people by role, so many of each have said yes; the person who "
-        "asks never counts.", _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
+        tags.ASK_PEOPLE, "people", "Require the tier's number of approvals from each role. The requester " "never counts.", _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
     ),
     Tag(
-        tags.ASK_DISTINCT, "people", "Where the tier asks for so many different people, so many have said yes.",
+        tags.ASK_DISTINCT, "people", "Require the tier's number of different approvers.",
         _PEOPLE, keys=("tiers[].then.ask.distinct",),
     ),
     Tag(
-        tags.OWNER_NO, "people", "The owner has not said no to this very spend; a no stands even where nobody "
-        "would have been asked.", _SAID,
+        tags.OWNER_NO, "people", "Refuse a spend that the owner rejected, even if the tier asks nobody.", _OWNER_REPLY,
     ),
     Tag(
-        tags.PERSON_NO, "people", "Nobody whom the tier asks has said no to this very spend.", _PEOPLE,
+        tags.PERSON_NO, "people", "Refuse a spend rejected by an approver whom the tier asks.", _PEOPLE,
         keys=("tiers[].then.ask.people",),
     ),
     Tag(
-        tags.WAIT, "wait", "Where the first tier that fits lets a spend wait, the delay is over.",
-        "this node's record of when it first let it wait, and its policy clock", keys=("tiers[].then.wait.delay",),
+        tags.WAIT, "wait", "Require that the tier's delay is over.",
+        "this node's record of when the delay began, and its policy clock", keys=("tiers[].then.wait.delay",),
     ),
     Tag(
-        tags.WAIT_EXPIRED, "wait", "A spend that waited was signed before its time was over.",
-        "this node's record of when it first let it wait, and its policy clock",
+        tags.WAIT_EXPIRED, "wait", "Refuse a delayed spend that has expired.",
+        "this node's record of when the delay began, and its policy clock",
         keys=("tiers[].then.wait.expires",),
     ),
     Tag(
-        tags.WAIT_CANCELLED, "wait", "Nobody who may cancel a wait has said no.", _PEOPLE,
+        tags.WAIT_CANCELLED, "wait", "Refuse a delayed spend that an approver has cancelled.", _PEOPLE,
         keys=("tiers[].then.wait.cancel",),
     ),
     Tag(
-        tags.GRANT, "grants", "Where the tier approves only under a grant, there is one for whom it pays.", _GRANTS,
+        tags.GRANT, "grants", "Require a grant for the recipient, if the tier says `grant`.", _GRANTS,
         keys=("tiers[].then.grant",),
     ),
-    Tag(tags.GRANT_SUM, "grants", "What is left of the grant is enough.", _GRANTS, keys=("tiers[].then.grant",)),
+    Tag(tags.GRANT_SUM, "grants", "Require that enough of the grant is left.", _GRANTS, keys=("tiers[].then.grant",)),
     Tag(
-        tags.GRANT_COUNT, "grants", "The grant is good for one more payment.", _GRANTS,
+        tags.GRANT_COUNT, "grants", "Require that the grant has a payment left.", _GRANTS,
         keys=("tiers[].then.grant",),
     ),
-    Tag(tags.GRANT_EXPIRED, "grants", "The grant has not run out.", _GRANTS, keys=("tiers[].then.grant",)),
+    Tag(tags.GRANT_EXPIRED, "grants", "Require that the grant has not expired.", _GRANTS, keys=("tiers[].then.grant",)),
     Tag(
-        tags.QUORUM_NODES, "quorum", "As many nodes sign together as the tier demands.", _QUORUM,
+        tags.QUORUM_NODES, "quorum", "Require the tier's minimum number of signing nodes.", _QUORUM,
         keys=("tiers[].quorum.nodes",),
     ),
     Tag(
-        tags.QUORUM_ROLES, "quorum", "Every role that the tier demands is among the signers.", _QUORUM,
+        tags.QUORUM_ROLES, "quorum", "Require a signer of each role that the tier lists.", _QUORUM,
         keys=("tiers[].quorum.roles",),
     ),
     Tag(
-        tags.QUORUM_NEVER, "quorum", "The signers are not only of roles that must not sign alone together.",
+        tags.QUORUM_NEVER, "quorum", "Refuse a quorum made up only of roles from one `never_only` set.",
         _QUORUM, keys=("tiers[].quorum.never_only",),
     ),
     Tag(
-        tags.QUORUM_POLICY, "quorum", "Each signer named assented under one of the policies named for it.",
+        tags.QUORUM_POLICY, "quorum", "Require that each listed role approved under one of its listed policies.",
         _QUORUM, keys=("tiers[].quorum.policies",),
     ),
 )  # fmt: skip
@@ -221,7 +217,8 @@ def _condition_tags() -> tuple[Tag, ...]:
         Tag(
             condition.tag,
             "conditions",
-            f"Some tier fits{' and has its limit kept' if LIMITS in condition.places else ''}: {condition.meaning}.",
+            f"Require a matching tier{' whose limit holds' if LIMITS in condition.places else ''}: "
+            f"{condition.meaning}.",
             condition.source,
             keys=tuple(
                 f"tiers[].{place}.{condition.key}" for place in sorted(condition.places, reverse=True)
@@ -232,4 +229,4 @@ def _condition_tags() -> tuple[Tag, ...]:
 
 
 TAGS: tuple[Tag, ...] = (*RULES, *DECISIONS, *_condition_tags())
-"""Every tag there is."""
+"""All registered tags."""

@@ -1,8 +1,8 @@
-"""The rescue: the one way that a freeze leaves open, to where the profile said beforehand.
+"""The rescue: a spend to a destination fixed in the profile, which is allowed even while the wallet is frozen.
 
-A spend all of whose outputs go there is judged twice: as any spend is, and by the rescue alone, which knows the
-baseline, the deny rules, a fee cap of its own and what it asks of people, the owner's yes in any case; budgets,
-amounts, intents and freezes are nothing to it. The milder of both counts, so a rescue only ever adds one way out.
+A spend whose outputs all go there is judged twice: as an ordinary spend, and as a rescue. A rescue is subject
+only to the baseline, the deny rules, its own fee limit and its approvals, which always include the owner's.
+Budgets, amount limits, intents and freezes do not apply. The more permissive judgement wins.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _LIMITS = "limits."
 
 
 def is_rescue(profile: Profile, spend: Spend) -> bool:
-    """Whether everything that a spend moves goes where this profile lets a rescue go: no change, nobody else."""
+    """Return True if every output of `spend` pays a rescue destination, with no change and no other recipient."""
     scripts = profile.rescue_scripts
     return (
         bool(scripts) and bool(spend.outputs) and all(out.script_pubkey in scripts for out in spend.outputs)
@@ -31,15 +31,15 @@ def is_rescue(profile: Profile, spend: Spend) -> bool:
 
 
 def with_rescue(profile: Profile, facts: Facts, judge: Callable[[Profile, Facts], Judgement]) -> Judgement:
-    """What a profile says, `judge` being how one says it without a rescue. Where both say the same, the rescue's."""
+    """Judge a spend with `judge`, and again as a rescue if it is one. The rescue's judgement wins a tie."""
     everyday = judge(profile, facts)
     try:
-        way = rescue_way(profile) if is_rescue(profile, facts.spend) else None
+        rescue_profile = rescue_way(profile) if is_rescue(profile, facts.spend) else None
     except Exception:
         return everyday
-    if way is None:
+    if rescue_profile is None:
         return everyday
-    rescue = judge(way, structs.replace(facts, frozen="", grants=()))
+    rescue = judge(rescue_profile, structs.replace(facts, frozen="", grants=()))
     if rescue.outcome > everyday.outcome:
         return everyday
     return structs.replace(
@@ -52,7 +52,7 @@ def with_rescue(profile: Profile, facts: Facts, judge: Callable[[Profile, Facts]
 
 @lru_cache(maxsize=64)
 def rescue_way(profile: Profile) -> Profile | None:
-    """The profile that a rescue is judged by; None where there is no rescue."""
+    """Return the derived profile that judges a rescue, or None if `profile` allows no rescue."""
     base = None if profile.base is None else rescue_way(profile.base)
     if base is None and (profile.base is not None or profile.rescue is None):
         return None
@@ -68,12 +68,12 @@ def rescue_way(profile: Profile) -> Profile | None:
 
 
 def rescue_tier(rule: RescueRule) -> Tier:
-    """A rescue as the one tier that there is."""
+    """Return the rescue rule as a tier."""
     return Tier("rescue", (Clause("pays_only", rule.to, rule.line),), (), rule.then, rule.line)
 
 
 def _written(profile: Profile) -> dict[str, Written[int | None]]:
-    """The baseline as it is; of all limits only the rescue's own fee."""
+    """Return the settings for judging a rescue: the baseline unchanged, and no limit but the rescue's fee."""
     kept = {key: value for key, value in profile.written.items() if not key.startswith(_LIMITS)}
     none: dict[str, Written[int | None]] = {
         setting.key: Written(None) for setting in SETTINGS if setting.key.startswith(_LIMITS)

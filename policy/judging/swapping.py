@@ -1,4 +1,4 @@
-"""The rules for outputs that pay Lightning invoices, or claim to. A spend without any finds nothing here."""
+"""The rules for outputs that pay Lightning invoices or claim to. Other spends pass them all."""
 
 from __future__ import annotations
 
@@ -17,43 +17,43 @@ from policy.profile.wording import duration, remaining, sats, share, shown
 def _unproven(facts: Facts, code: str) -> Findings:
     for output in facts.spend.outputs:
         why = output.unproven
-        # A code without a rule of its own must not pass.
+        # Report an unknown code under `swap-output`, so that it cannot pass.
         if why is not None and code == (why.code if why.code in PROOFS else "swap-output"):
             yield Finding(0, f"output {output.index}: {shown(why.text, 200)}")
 
 
 def invoice_form(_profile: Profile, facts: Facts) -> Findings:
-    """An invoice can be read, and demands nothing unknown."""
+    """Require that each invoice can be decoded and needs no unknown feature."""
     yield from _unproven(facts, "invoice-form")
 
 
 def invoice_network(_profile: Profile, facts: Facts) -> Findings:
-    """An invoice is for the wallet's network."""
+    """Require that each invoice is for the wallet's network."""
     yield from _unproven(facts, "invoice-network")
 
 
 def invoice_signature(_profile: Profile, facts: Facts) -> Findings:
-    """Every program finds the same payee in an invoice: its signature has a low S."""
+    """Require a low-S invoice signature, so that every implementation recovers the same payee."""
     yield from _unproven(facts, "invoice-signature")
 
 
 def swap_claim(_profile: Profile, facts: Facts) -> Findings:
-    """The provider gets the coins only with this invoice's preimage."""
+    """Require that the provider can claim the coins only with this invoice's preimage."""
     yield from _unproven(facts, "swap-claim")
 
 
 def swap_key_path(_profile: Profile, facts: Facts) -> Findings:
-    """The internal key cannot spend the coins without this wallet."""
+    """Require that the internal key cannot spend the coins without this wallet."""
     yield from _unproven(facts, "swap-key-path")
 
 
 def swap_output(_profile: Profile, facts: Facts) -> Findings:
-    """The output's script follows from the two leaves and the internal key."""
+    """Require that the output's script is derived from the two leaves and the internal key."""
     yield from _unproven(facts, "swap-output")
 
 
 def swap_refund(_profile: Profile, facts: Facts) -> Findings:
-    """The way back is this wallet's, and a refund pays nobody else."""
+    """Require that the refund path belongs to this wallet, and that a refund pays nobody else."""
     yield from _unproven(facts, "swap-refund")
     if any(coin.refund is not None for coin in facts.spend.inputs):
         for output in facts.spend.outputs_to_others:
@@ -61,13 +61,13 @@ def swap_refund(_profile: Profile, facts: Facts) -> Findings:
 
 
 def swap_allowed(profile: Profile, facts: Facts) -> Findings:
-    """Invoices are paid only where the profile has `limits.swaps`."""
+    """Allow Lightning invoices only if the profile has `limits.swaps`."""
     if facts.spend.swaps and profile.swaps is None and profile.base is None:
         yield Finding(0, "it pays a Lightning invoice, and this profile has no `limits.swaps`")
 
 
 def invoice_amount(_profile: Profile, facts: Facts) -> Findings:
-    """An invoice names an amount, and no more than is locked."""
+    """Require that each invoice has an amount, no larger than the amount locked."""
     for output, swap in facts.spend.swaps:
         wanted = swap.invoice.amount_sats
         if not 0 < wanted <= output.amount_sats:
@@ -78,18 +78,16 @@ def invoice_amount(_profile: Profile, facts: Facts) -> Findings:
 
 
 def invoice_expired(_profile: Profile, facts: Facts) -> Findings:
-    """An invoice lasts for more than ten minutes, by a clock that is not in doubt."""
+    """Require a trusted clock that shows each invoice is valid for more than ten minutes."""
     for output, swap in facts.spend.swaps:
         if facts.clock is None or facts.clock.in_doubt:
-            yield Finding(
-                0, "whether an invoice has expired cannot be told while this node's clock is in doubt"
-            )
+            yield Finding(0, "cannot check an invoice's expiry while this node's clock is untrusted")
         elif swap.invoice.expires_s * 1000 <= facts.clock.now_ms + BLOCK_MS:
-            yield Finding(0, f"output {output.index}: its invoice has expired, or does within ten minutes")
+            yield Finding(0, f"output {output.index}: its invoice has expired or expires within ten minutes")
 
 
 def invoice_twice(_profile: Profile, facts: Facts) -> Findings:
-    """Of all lockups for one payment hash only one can be mined: this one shares a coin with each earlier one."""
+    """Require that a lockup shares a coin with every earlier one for its payment hash, so only one can confirm."""
     spend = facts.spend
     if not spend.swaps:
         return
@@ -97,22 +95,24 @@ def invoice_twice(_profile: Profile, facts: Facts) -> Findings:
     hashes = Counter(swap.invoice.payment_hash for _, swap in spend.swaps)
     scripts = Counter(output.script_pubkey for output in spend.outputs)
     for output, swap in spend.swaps:
-        hashed = swap.invoice.payment_hash
-        if hashes[hashed] > 1 or scripts[output.script_pubkey] > 1:
+        payment_hash = swap.invoice.payment_hash
+        if hashes[payment_hash] > 1 or scripts[output.script_pubkey] > 1:
             yield Finding(0, f"output {output.index}: another output locks coins for the same invoice")
-        elif any(map(coins.isdisjoint, facts.lockups.get(hashed, ()))):
-            yield Finding(0, f"output {output.index}: other coins were signed away for this invoice before")
+        elif any(map(coins.isdisjoint, facts.lockups.get(payment_hash, ()))):
+            yield Finding(
+                0, f"output {output.index}: a spend of other coins was already signed for this invoice"
+            )
         elif facts.book is None or facts.book.forgot(swap.invoice.made_s * 1000):
             yield Finding(0, "this node cannot know whether the invoice was paid before its recovery")
 
 
 def swap_timeout(profile: Profile, facts: Facts) -> Findings:
-    """The block from which the coins can come back lies ahead, and not too far."""
+    """Require that the refund height is in the future and within the timeout limit."""
     limits, latest = profile.swaps, profile.value(MAX_LOCKTIME_HEIGHT) or 0
     for output, swap in facts.spend.swaps:
         until, known = f"output {output.index} is locked until block {swap.timeout:_}", heights(facts)
         if known is None:
-            yield Finding(0, f"{until}, and this node cannot tell how high the chain is")
+            yield Finding(0, f"{until}, and this node does not know the current height")
         elif swap.timeout <= known[0]:
             yield Finding(0, f"{until}, which has passed")
         elif swap.timeout > latest:
@@ -121,12 +121,12 @@ def swap_timeout(profile: Profile, facts: Facts) -> Findings:
             )
         elif limits is not None and (held_ms := (swap.timeout - known[1]) * BLOCK_MS) > limits.timeout_ms:
             yield Finding(
-                limits.line, f"{until}, {remaining(held_ms)}; the most is {duration(limits.timeout_ms)}"
+                limits.line, f"{until}, {remaining(held_ms)}; the maximum is {duration(limits.timeout_ms)}"
             )
 
 
 def swap_fee(profile: Profile, facts: Facts) -> Findings:
-    """What is locked beyond the invoice's amount is within both limits."""
+    """Require that the provider's fee, the amount locked beyond the invoice, is within both limits."""
     if (limits := profile.swaps) is None:
         return
     for output, swap in facts.spend.swaps:
@@ -136,25 +136,29 @@ def swap_fee(profile: Profile, facts: Facts) -> Findings:
             yield Finding(
                 limits.line,
                 f"the provider keeps {sats(fee_sats)} for an invoice of {sats(wanted)}; "
-                f"the most is {sats(limits.fee_sats)}, and {share(limits.fee_share)}",
+                f"the maximum is {sats(limits.fee_sats)} and {share(limits.fee_share)}",
             )
 
 
 def ended_swaps(facts: Facts) -> frozenset[bytes]:
-    """Those of the open swaps whose preimage this spend shows, or whose height has surely come."""
-    least, _ = heights(facts) or (0, 0)
+    """Return the hashes of open swaps whose preimage this spend reveals or whose refund height is certainly reached."""
+    min_height, _ = heights(facts) or (0, 0)
     settled = {hashed for output, _ in facts.spend.swaps for hashed in output.settled}
-    return frozenset(one for one, timeout in facts.open_swaps.items() if one in settled or timeout <= least)
+    return frozenset(
+        swap_hash
+        for swap_hash, timeout in facts.open_swaps.items()
+        if swap_hash in settled or timeout <= min_height
+    )
 
 
 def swap_open(profile: Profile, facts: Facts) -> Findings:
-    """Not too many swaps are open with it; a fee bump opens none."""
+    """Limit the number of open swaps. A fee bump does not open a new one."""
     if (limits := profile.swaps) is None or not facts.spend.swaps:
         return
     before = facts.open_swaps.keys() - ended_swaps(facts)
     after = before | {swap.invoice.payment_hash for _, swap in facts.spend.swaps}
     if len(after) > max(limits.open, len(before)):
-        yield Finding(limits.line, f"{len(after):_} swaps would be open; the most is {limits.open:_}")
+        yield Finding(limits.line, f"{len(after):_} swaps would be open; the maximum is {limits.open:_}")
 
 
 PROOFS: dict[str, Callable[[Profile, Facts], Findings]] = {
@@ -166,4 +170,4 @@ PROOFS: dict[str, Callable[[Profile, Facts], Findings]] = {
     "swap-key-path": swap_key_path,
     "swap-output": swap_output,
 }
-"""The rules that refuse a failed proof, by their tags without `policy-`."""
+"""The rules that refuse a failed swap proof, by tag without the `policy-` prefix."""

@@ -1,4 +1,4 @@
-"""The names of the tags that the judge itself gives; `policy.judging.registry` says what each means."""
+"""The tags that the judge assigns itself. `policy.judging.registry` describes each."""
 
 from __future__ import annotations
 

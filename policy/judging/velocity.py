@@ -1,4 +1,4 @@
-"""What may leave in a window: the wallet's limit, this node's part of it, and what was signed before."""
+"""Velocity rules, which compare the spends signed in a window with this node's share of the wallet's limit."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _BLOCK_AT_MOST_MS, _BLOCKS_AT_MOST_MS = 20 * 60_000, 2 * 3_600_000
 
 
 def fewest_signers(profile: Profile, wallet: WalletFacts) -> int:
-    """How many nodes sign at least, by whichever way this profile lets the wallet be spent (*t*)."""
+    """Return *t*, the smallest number of nodes that can sign on any spending path that the profile allows."""
     allowed = profile.allowed_leaves
     named = (max(1, count) for name, count in wallet.leaves if allowed is None or name in allowed)
     return min([wallet.t, *named])
 
 
 def evil_nodes(profile: Profile, wallet: WalletFacts) -> int:
-    """How many nodes are assumed evil (*f*): as written, else 1 of three or more; never more than t-1."""
+    """Return *f*, the number of nodes assumed malicious: the profile's value, else 1 if n >= 3; at most t-1."""
     assumed = profile.evil_nodes
     if assumed is None:
         assumed = 1 if wallet.n >= 3 else 0
@@ -36,9 +36,9 @@ def evil_nodes(profile: Profile, wallet: WalletFacts) -> int:
 
 
 def node_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
-    """This node's part of a wallet-wide limit: floor(limit * (t-f) / (n-f)).
+    """Return this node's share of a wallet-wide limit: floor(limit * (t-f) / (n-f)).
 
-    Rotating quorums in which f nodes are evil can spend (n-f)/(t-f) times what one honest node lets pass.
+    With f malicious nodes, rotating quorums can spend (n-f)/(t-f) times what one honest node approves.
     """
     t, f = fewest_signers(profile, wallet), evil_nodes(profile, wallet)
     if not 1 <= t <= wallet.n:
@@ -46,11 +46,11 @@ def node_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
     return limit * (t - f) // (wallet.n - f)
 
 
-# What a window can limit.
+# The quantities that a window can limit.
 
 
-def _counted(one: str, more: str) -> Callable[[int], str]:
-    return lambda count: f"{count:_} {one if count == 1 else more}"
+def _counted(singular: str, plural: str) -> Callable[[int], str]:
+    return lambda count: f"{count:_} {singular if count == 1 else plural}"
 
 
 def _fees(amount: int) -> str:
@@ -58,7 +58,7 @@ def _fees(amount: int) -> str:
 
 
 class _Measure(Struct, frozen=True):
-    """One thing that a window can limit: its limit in the rule, what of a usage counts, and how it is said."""
+    """One quantity that a window can limit, with accessors for its limit and usage, and a formatter."""
 
     limit: Callable[[Velocity], int | None]
     used: Callable[[Usage], int]
@@ -74,22 +74,22 @@ _RECIPIENTS = _Measure(
 
 
 def velocity_sum(profile: Profile, facts: Facts) -> Findings:
-    """What leaves the wallet in a window stays within this node's part of the wallet's limit."""
+    """Limit the amount spent in a window, fees included, to this node's part of the wallet's limit."""
     yield from _each(_SUM, profile, facts)
 
 
 def velocity_count(profile: Profile, facts: Facts) -> Findings:
-    """The number of spends in a window stays within this node's part of the wallet's limit."""
+    """Limit the number of spends in a window to this node's part of the wallet's limit."""
     yield from _each(_COUNT, profile, facts)
 
 
 def velocity_fees(profile: Profile, facts: Facts) -> Findings:
-    """What is paid as fees in a window stays within this node's part of the wallet's limit."""
+    """Limit the fees paid in a window to this node's part of the wallet's limit."""
     yield from _each(_FEES, profile, facts)
 
 
 def velocity_recipients(profile: Profile, facts: Facts) -> Findings:
-    """The number of different recipients in a window stays within this node's part of the wallet's limit."""
+    """Limit the number of different recipients in a window to this node's part of the wallet's limit."""
     yield from _each(_RECIPIENTS, profile, facts)
 
 
@@ -99,13 +99,13 @@ def _each(measure: _Measure, profile: Profile, facts: Facts) -> Findings:
 
 
 def kept(rule: Velocity, profile: Profile, facts: Facts) -> str | None:
-    """Why a window has no room for this spend, as a tier's condition says it; None when it has."""
+    """Return why this spend would exceed `rule`, or None if it stays within the limit."""
     measures = (_SUM, _COUNT, _FEES, _RECIPIENTS)
-    found = (finding.text for measure in measures for finding in _findings(measure, rule, profile, facts))
-    return "; ".join(dict.fromkeys(islice(found, len(measures)))) or None
+    texts = (finding.text for measure in measures for finding in _findings(measure, rule, profile, facts))
+    return "; ".join(dict.fromkeys(islice(texts, len(measures)))) or None
 
 
-# One limit, for each whom it is counted for.
+# One limit, checked for each scope.
 
 
 def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts) -> Findings:
@@ -118,38 +118,38 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
             f"the limit per {rule.window} cannot be checked: no clock or no record of earlier spends",
         )
         return
-    look = _Look(measure, rule, facts, facts.clock, facts.book, facts.booking(facts.clock.now_ms))
-    if facts.book.is_exhausted(look.start_ms):
-        yield Finding(rule.line, look.used_up())
+    check = _WindowCheck(measure, rule, facts, facts.clock, facts.book, facts.booking(facts.clock.now_ms))
+    if facts.book.is_exhausted(check.start_ms):
+        yield Finding(rule.line, check.used_up())
         return
     part = node_part(limit, profile, facts.wallet)
     for scope, whose in _scopes(rule, facts):
-        said = look.over(scope, whose, part)
-        if said is not None:
+        excess = check.over(scope, whose, part)
+        if excess is not None:
             t, f = fewest_signers(profile, facts.wallet), evil_nodes(profile, facts.wallet)
             share = (
                 f"this node's part is {measure.show(part)} of the wallet's {measure.show(limit)} per {rule.window} "
                 f"({t}-of-{facts.wallet.n}, {f} assumed evil)"
             )
-            yield Finding(rule.line, f"{said[0]}; {share}{said[1]}")
+            yield Finding(rule.line, f"{excess[0]}; {share}{excess[1]}")
 
 
 def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
-    """Whose spends are counted, and in words; each recipient of this spend once."""
+    """Yield each scope that the rule counts for this spend, with a phrase that describes it."""
     match rule.per:
         case None:
             yield WALLET, ""
         case Per.INITIATOR:
-            who = f"`{shown(facts.initiator, 40)}`" if facts.initiator else "nobody known"
-            yield Scope.initiator(facts.initiator), f" asked for by {who}"
+            who = f"`{shown(facts.initiator, 40)}`" if facts.initiator else "an unknown client"
+            yield Scope.initiator(facts.initiator), f" requested by {who}"
         case Per.RECIPIENT:
             outputs = {output.payee: output for output in facts.spend.outputs_to_others}
             for script, output in outputs.items():
                 yield Scope.recipient(script), f" to {place(output)}"
 
 
-class _Look(Struct, frozen=True):
-    """One measure of one window at this moment."""
+class _WindowCheck(Struct, frozen=True):
+    """The check of one quantity in one window at the current time."""
 
     measure: _Measure
     rule: Velocity
@@ -160,52 +160,54 @@ class _Look(Struct, frozen=True):
 
     @property
     def start_ms(self) -> int:
-        """Where the window begins."""
+        """The start of the window."""
         return self.rule.window.start_ms(self.clock.now_ms, in_doubt=self.clock.rolls)
 
     def used_up(self) -> str:
-        """What a recovered node says, which cannot know what it signed."""
+        """Return the reason given by a recovered node, which no longer knows what it signed."""
         window = self.rule.window
-        said = f"this node was recovered and cannot know what it signed in {window.past}: the budget counts as used up"
+        text = f"this node was recovered and cannot know what it signed in {window.past}: the budget counts as used up"
         match window:
             case Rolling():
                 end_ms = (self.book.exhausted_since_ms or 0) + window.length_ms
             case Calendar() if not self.clock.rolls:
                 end_ms = window.end_ms(self.clock.now_ms)
             case Calendar():
-                return f"{said} until the clock is confirmed"
+                return f"{text} until the clock is confirmed"
             case _:
-                return f"{said} for good; limit a window that passes instead"
-        return f"{said} for {remaining(end_ms - self.clock.now_ms)} more"
+                return f"{text} permanently; use a rolling or calendar window instead"
+        return f"{text} for {remaining(end_ms - self.clock.now_ms)} more"
 
     def over(self, scope: Scope, whose: str, part: int) -> tuple[str, str] | None:
-        """What it would come to, and whether and when there will be room; None where it stays within the part."""
+        """Return texts for the excess and for when budget frees up, or None if the usage stays within `part`."""
         used = self.measure.used(self.facts.usage(self.start_ms, scope))
         if used <= part:
             return None
         alone = self.measure.used(Book().usage_with(self.booking, self.booking.at_ms, scope))
         if alone > part:
             return f"this spend alone takes {self.measure.show(alone)}{whose}", "; waiting does not help"
-        return f"{self.rule.window.past}{whose} would come to {self.measure.show(used)}", self._when(
+        return f"{self.rule.window.past}{whose} would total {self.measure.show(used)}", self._when(
             scope, part
         )
 
     def _when(self, scope: Scope, part: int) -> str:
         now_ms, window = self.clock.now_ms, self.rule.window
         if self.clock.in_doubt and window != Lifetime():
-            return "; the clock jumped and nobody has confirmed it, so no window moves on"
+            return "; no budget frees up until the clock is confirmed"
         match window:
             case Rolling():
                 last_ms = self.book.must_leave_until(
                     lambda usage: self.measure.used(usage) <= part, self.booking, self.start_ms, scope
                 )
-                room_ms = None if last_ms is None else last_ms + window.length_ms
+                free_ms = None if last_ms is None else last_ms + window.length_ms
             case Calendar():
-                room_ms = None if self.clock.rolls else window.end_ms(now_ms)
+                free_ms = None if self.clock.rolls else window.end_ms(now_ms)
             case _:
-                return "; nothing ever leaves it, so waiting does not help"
+                return "; a lifetime limit never resets, so waiting does not help"
         return (
-            "" if room_ms is None or room_ms <= now_ms else f"; room again in {remaining(room_ms - now_ms)}"
+            ""
+            if free_ms is None or free_ms <= now_ms
+            else f"; budget frees up in {remaining(free_ms - now_ms)}"
         )
 
 
@@ -213,28 +215,28 @@ class _Look(Struct, frozen=True):
 
 
 def blocks_between(profile: Profile, facts: Facts) -> Findings:
-    """So many blocks were found since the last spend that this node signed."""
+    """Require `min_blocks` blocks since the last spend that this node signed."""
     least = profile.value(MIN_BLOCKS)
     if least is None:
         return
-    said = _pace_of_locks(least, facts) if facts.is_offline else _pace(least, facts)
-    if said is not None:
-        yield Finding(profile.line(MIN_BLOCKS), f"{said}; {least:_} must lie between two spends")
+    problem = _pace_of_locks(least, facts) if facts.is_offline else _pace(least, facts)
+    if problem is not None:
+        yield Finding(profile.line(MIN_BLOCKS), f"{problem}; the minimum between two spends is {least:_}")
 
 
 def _pace_of_locks(least: int, facts: Facts) -> str | None:
-    """An offline node sees no blocks; but a spend cannot be mined before its lock time, so it keeps those apart."""
+    """Check the pace on an air-gapped signer, which sees no blocks, by comparing the spends' locktime heights."""
     if facts.height is None or facts.book is None:
-        return "an offline node counts blocks by lock times, and this spend is locked until no block"
+        return "an air-gapped signer counts blocks by locktime, and this spend has no locktime height"
     last = facts.book.last_but(facts.spend_id)
     if last is None or last.height is None or facts.height >= last.height + least:
         return None
-    return f"it is locked until block {facts.height:_}, and the last spend was until {last.height:_}"
+    return f"its locktime is block {facts.height:_}, and that of the last spend was {last.height:_}"
 
 
 def _pace(least: int, facts: Facts) -> str | None:
     if facts.chain is None:
-        return "this node has no source for the chain, so it cannot count blocks"
+        return "this node has no chain backend, so it cannot count blocks"
     if facts.clock is None or facts.book is None:
         return "blocks cannot be counted: no clock or no record of earlier spends"
     last, since_ms = facts.book.last_but(facts.spend_id), facts.book.exhausted_since_ms
@@ -246,11 +248,9 @@ def _pace(least: int, facts: Facts) -> str | None:
         since_ms = last.at_ms
     if since_ms is None or (last is None and not recovered):
         return None
-    # Blocks come every ten minutes; that so many take twice as long and two hours more does not happen.
+    # Blocks come every ten minutes on average, so allowing twice that plus two hours is safe.
     left_ms = since_ms + least * _BLOCK_AT_MOST_MS + _BLOCKS_AT_MOST_MS - facts.clock.now_ms
     if left_ms <= 0:
         return None
     what = "this node was recovered" if recovered else "the last spend was signed"
-    return (
-        f"{what} without knowing the height of the chain, so blocks count as passed in {remaining(left_ms)}"
-    )
+    return f"{what} at an unknown block height, so the blocks count as passed in {remaining(left_ms)}"

@@ -1,4 +1,4 @@
-"""Conditions about how much a spend moves and what it costs."""
+"""Conditions on a spend's amount and fee."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from policy.profile.wording import sats
 
 _SPEND, _WALLET = "the transaction", "the transaction and this node's own derivation of the wallet's scripts"
 _BOOK = "this node's record of what it signed, and its policy clock"
-NO_CHAIN = "this node has no source for the chain"
-"""Why what only the chain knows cannot be decided."""
+NO_CHAIN = "this node has no chain backend"
+"""The reason why a condition that needs the chain is undecidable."""
 
 
 def _sent(_profile: Profile, facts: Facts) -> int:
@@ -47,7 +47,7 @@ def _fee(_profile: Profile, facts: Facts) -> int:
 
 
 def _rate(_profile: Profile, facts: Facts) -> int | str:
-    """Rounded up, so that no limit is passed by a fraction."""
+    """Return the fee rate in msat/vB, rounded up so that a fraction cannot exceed a limit."""
     size = facts.spend.signed_vsize
     return -(-facts.spend.fee_sats * 1000 // size) if size > 0 else "the size is not known"
 
@@ -64,29 +64,30 @@ def _balance_share(_profile: Profile, facts: Facts) -> int | str:
     return -(-facts.leaving_sats * 10_000 // balance_sats) if balance_sats > 0 else "the balance is zero"
 
 
-def _leaves(_profile: Profile, facts: Facts) -> int | str:
+def _remaining_balance(_profile: Profile, facts: Facts) -> int | str:
     return NO_CHAIN if facts.chain is None else max(0, facts.chain.balance_sats - facts.leaving_sats)
 
 
 def _bump(_profile: Profile, facts: Facts) -> Said:
-    """A higher fee for a spend that this node signed before: all of its coins again, and the same payments.
+    """Check whether the spend is a fee bump of one that this node signed, with all its coins and the same
+    payments.
 
-    All of its coins: were one enough, a chain of replacements could shed the first coin, and pay twice.
+    All coins are required. If one were enough, a chain of replacements could drop the first coin and pay twice.
     """
     if facts.book is None:
         return Said(None, "this node has no record of earlier spends")
-    mine = facts.booking(0)
-    for earlier in facts.book.conflicting(mine.outpoints):
+    booking = facts.booking(0)
+    for earlier in facts.book.conflicting(booking.outpoints):
         if (
             not earlier.by_others
-            and earlier.spend_id != mine.spend_id
-            and set(earlier.outpoints) <= set(mine.outpoints)
-            and sorted(earlier.payments) == sorted(mine.payments)
-            and earlier.fee_sats < mine.fee_sats
+            and earlier.spend_id != booking.spend_id
+            and set(earlier.outpoints) <= set(booking.outpoints)
+            and sorted(earlier.payments) == sorted(booking.payments)
+            and earlier.fee_sats < booking.fee_sats
         ):
             return Said(True, f"it raises the fee of an earlier spend from {sats(earlier.fee_sats)}")
     return Said(
-        False, "it is no replacement, with its coins, payments and more fee, of a spend that this node signed"
+        False, "it is not a fee bump (same coins and payments, higher fee) of a spend that this node signed"
     )
 
 
@@ -96,8 +97,8 @@ def _velocity(rule: Velocity, profile: Profile, facts: Facts) -> Said:
     text = velocity.kept(rule, profile, facts)
     start_ms = rule.window.start_ms(facts.clock.now_ms, in_doubt=facts.clock.rolls)
     if text is not None and (facts.clock.in_doubt or facts.book.is_exhausted(start_ms)):
-        return Said(None, text)  # there may be room; the rules of `limits:` refuse all the same
-    return Said(text is None, text or "there is room in the window")
+        return Said(None, text)  # undecidable here; the rules under `limits:` still refuse
+    return Said(text is None, text or "it is within the window's limit")
 
 
 def _read_velocity(node: Node, context: Context) -> Value:
@@ -110,7 +111,7 @@ AMOUNTS = (
         tags=("policy-tier-sent", "policy-sent-above"),
     ),
     *measured(
-        "total", SATS, _total, "with the fee there leaves", "what leaves, fee included, is", _WALLET,
+        "total", SATS, _total, "the total with the fee is", "the amount sent plus the fee is", _WALLET,
         tags=("policy-tier-total", "policy-total-above"),
     ),
     *measured(
@@ -118,11 +119,11 @@ AMOUNTS = (
         tags=("policy-output-amount", "policy-output-above"),
     ),
     *measured(
-        "balance_share", SHARE, _balance_share, "of the balance there leaves",
-        "the share of the balance that leaves is", CHAIN, tags=("policy-balance-share", "policy-balance-share-above"),
+        "balance_share", SHARE, _balance_share, "the share of the balance spent is",
+        "the share of the balance spent is", CHAIN, tags=("policy-balance-share", "policy-balance-share-above"),
     ),
     at_least(
-        "keeps", SATS, _leaves, "in the wallet there stays", "what stays in the wallet is", CHAIN,
+        "keeps", SATS, _remaining_balance, "the remaining balance is", "the remaining balance is", CHAIN,
         tag="policy-balance-after",
     ),
     *measured(
@@ -134,7 +135,7 @@ AMOUNTS = (
     ),
     *measured(
         "fee_share", SHARE, _fee_share, "the fee, as a share of what is sent, is",
-        "the fee, as a share of what is sent (of what comes back, when nothing is), is", _SPEND,
+        "the fee, as a share of the amount sent (or returned, for a self-transfer), is", _SPEND,
         tags=("policy-tier-fee-share", "policy-fee-share-above"),
     ),
     flag(
@@ -148,4 +149,4 @@ AMOUNTS = (
         ordered(Velocity, Velocity.implies), frozenset({WHEN, LIMITS}),
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The amount conditions, in the order of the reference page."""

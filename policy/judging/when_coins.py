@@ -1,4 +1,4 @@
-"""Conditions about the coins that a spend uses."""
+"""Conditions on a spend's inputs."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ _WALLET = "the transaction and this node's own derivation of the wallet's script
 
 
 def _coins_only(wanted: CoinSet, _profile: Profile, facts: Facts) -> Said:
-    odd = [coin for coin in facts.spend.inputs if not wanted.holds(coin)]
-    if odd:
-        return Said(False, f"the coin {odd[0].outpoint} is not in: {', '.join(wanted.words)}")
+    others = [coin for coin in facts.spend.inputs if not wanted.holds(coin)]
+    if others:
+        return Said(False, f"the coin {others[0].outpoint} is not in: {', '.join(wanted.words)}")
     return Said(True, f"it uses only coins in: {', '.join(wanted.words)}")
 
 
@@ -36,9 +36,9 @@ def _consolidation(_profile: Profile, facts: Facts) -> Said:
     gathers = len(spend.inputs) > 1 and len(spend.outputs) == 1 and not spend.outputs_to_others
     return Said(
         gathers,
-        "it gathers several coins into one of this wallet's"
+        "it merges several coins into one output of this wallet"
         if gathers
-        else "it does not gather several coins into one of this wallet's",
+        else "it does not merge several coins into one output of this wallet",
     )
 
 
@@ -57,7 +57,7 @@ COINS = (
     ),
     flag(
         "consolidation", "policy-consolidation",
-        "it gathers two coins or more into one output of this wallet", _WALLET, _consolidation,
+        "it merges two or more coins into one output of this wallet", _WALLET, _consolidation,
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The coin conditions, in the order of the reference page."""

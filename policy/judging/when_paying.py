@@ -1,4 +1,4 @@
-"""Conditions about where a spend pays to."""
+"""Conditions on a spend's recipients."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SCRIPT_TYPES = (
     "witness_unknown",
     "nulldata",
 )
-"""What `script_types` can name."""
+"""The values allowed in `script_types`."""
 
 
 def _and_more(outputs: list[SpendOutput]) -> str:
@@ -37,22 +37,22 @@ def _pays_only(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
     if all(wanted.is_memo(output) for output in others):
         fits = wanted.own or wanted.anyone
         return Said(fits, f"it pays nobody, and `own` is {'' if fits else 'not '}in: {listed}")
-    strangers = [output for output in others if not wanted.holds(output)]
-    if strangers:
-        return Said(False, f"{_and_more(strangers)} is not in: {listed}")
+    unlisted = [output for output in others if not wanted.holds(output)]
+    if unlisted:
+        return Said(False, f"{_and_more(unlisted)} is not in: {listed}")
     return Said(True, f"it pays only {listed}")
 
 
 def _pays_any(wanted: Destinations, _profile: Profile, facts: Facts) -> Said:
     others = facts.spend.outputs_to_others
-    looked_at = others if others or not (wanted.own or wanted.anyone) else facts.spend.change_outputs
-    # Anyone is anyone: a payee without an address is not an exception.
-    # A swap counts by its address too: a proof must not hide one that is denied.
+    outputs = others if others or not (wanted.own or wanted.anyone) else facts.spend.change_outputs
+    # `anyone` also matches outputs without an address. A swap also matches by its script, so that a swap proof
+    # cannot hide a denied address.
     hit = next(
         (
-            one
-            for one in looked_at
-            if wanted.anyone or wanted.holds(one) or one.script_pubkey in wanted.scripts
+            output
+            for output in outputs
+            if wanted.anyone or wanted.holds(output) or output.script_pubkey in wanted.scripts
         ),
         None,
     )
@@ -85,7 +85,7 @@ def _listed_for(least_ms: int, _profile: Profile, facts: Facts) -> Said:
         if since_ms is None and carries_only_data(output):
             since_ms = facts.listed_since_ms.get(MEMO)
         if since_ms is None:
-            return Said(False, f"{place(output)} stands in no list")
+            return Said(False, f"{place(output)} is not in any list")
         left_ms = since_ms + least_ms - facts.clock.now_ms
         if left_ms > 0:
             return Said(
@@ -96,10 +96,10 @@ def _listed_for(least_ms: int, _profile: Profile, facts: Facts) -> Said:
 
 
 def _script_types(wanted: Words, _profile: Profile, facts: Facts) -> Said:
-    odd = [output for output in facts.spend.outputs_to_others if output.script_type not in wanted.words]
-    if odd:
-        return Said(False, f"{place(odd[0])} is {shown(odd[0].script_type, 20)}, and not of: {wanted}")
-    return Said(True, f"every output to others is of: {wanted}")
+    others = [output for output in facts.spend.outputs_to_others if output.script_type not in wanted.words]
+    if others:
+        return Said(False, f"{place(others[0])} is {shown(others[0].script_type, 20)}, not one of: {wanted}")
+    return Said(True, f"every output to others is one of: {wanted}")
 
 
 def _carries_data(_profile: Profile, facts: Facts) -> Said:
@@ -135,8 +135,8 @@ PAYING = (
     ),
     Condition(
         "listed_for", "policy-list-age",
-        "every recipient has stood in a list of the policy in force for so long, by the policy clock",
-        "24h", "this node's record of the policies in force", read_unit(DURATION), typed(int, _listed_for),
+        "every recipient has been in a list of the active policy for this long, by the policy clock",
+        "24h", "this node's history of active policies", read_unit(DURATION), typed(int, _listed_for),
         ordered(int, lambda a, b: a >= b), frozenset({WHEN, LIMITS}),
     ),
     Condition(
@@ -154,4 +154,4 @@ PAYING = (
         tags=("policy-recipients", "policy-recipients-above"),
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The recipient conditions, in the order of the reference page."""

@@ -1,4 +1,4 @@
-"""Conditions about people: who asks, and who has said yes."""
+"""Conditions on who requested a spend and who approved it."""
 
 from __future__ import annotations
 
@@ -9,52 +9,57 @@ from policy.profile.read_values import read_people, read_whos
 from policy.profile.values import People, Words
 
 _CLIENT = "the signature of the client's request, and the roster"
-_LETTERS = "the signed letters of the roster's people about this very spend"
+_REPLIES = "the approvers' signed replies to this spend"
 
 
 def approvers(facts: Facts, within_ms: int | None = None) -> tuple[PersonSaid, ...]:
-    """Everyone whose yes counts now: never the initiator's own, each person once, and nobody who said no too.
+    """Return the approvals that count now, one per approver, excluding the requester and anyone who also
+    rejected.
 
-    While the clock is in doubt nobody can tell how old a yes is.
+    With `within_ms`, none count while the clock is untrusted, because their age is unknown.
     """
     if unknown(facts) or facts.clock is None or (within_ms is not None and facts.clock.in_doubt):
         return ()
     since_ms = None if within_ms is None else facts.clock.now_ms - within_ms
-    out = {facts.initiator, facts.initiator_person, *(said.name for said in facts.people if not said.yes)}
-    found: dict[str, PersonSaid] = {}
-    for said in facts.people:
-        too_old = since_ms is not None and said.at_ms < since_ms
-        if said.yes and not too_old and said.name not in out:
-            found[said.name] = said
-    return tuple(found.values())
+    excluded = {
+        facts.initiator,
+        facts.initiator_person,
+        *(reply.name for reply in facts.people if not reply.yes),
+    }
+    approvals: dict[str, PersonSaid] = {}
+    for reply in facts.people:
+        too_old = since_ms is not None and reply.at_ms < since_ms
+        if reply.yes and not too_old and reply.name not in excluded:
+            approvals[reply.name] = reply
+    return tuple(approvals.values())
 
 
 def unknown(facts: Facts) -> str:
-    """Why it cannot be known whose yes counts; empty where it can."""
+    """Return why approvals cannot be counted, or "" if they can."""
     if facts.clock is None:
         return "this node has no clock"
-    return "" if facts.initiator else "it is not known who asks, and their own yes must not count"
+    return "" if facts.initiator else "the requester is unknown, so their own approval cannot be excluded"
 
 
 def missing(people: People, approved: tuple[PersonSaid, ...]) -> list[str]:
-    """Which roles still lack a yes, in words."""
-    counts = [(role, sum(role in said.roles for said in approved), need) for role, need in people.groups]
+    """Return a text such as "1 of 2 of role treasurer" for each role that lacks approvals."""
+    counts = [(role, sum(role in reply.roles for reply in approved), need) for role, need in people.groups]
     return [f"{have} of {need} of role {role}" for role, have, need in counts if have < need]
 
 
 def _asked_by(wanted: Words, _profile: Profile, facts: Facts) -> Said:
     if not facts.initiator:
-        return Said(None, "it is not known who asks")
-    return Said(facts.initiator in wanted.words, f"{facts.initiator} asks; those named are {wanted}")
+        return Said(None, "the requester is unknown")
+    return Said(facts.initiator in wanted.words, f"requested by {facts.initiator}; the rule lists {wanted}")
 
 
 def _asked_by_role(wanted: Words, _profile: Profile, facts: Facts) -> Said:
     if not facts.initiator_person:
-        return Said(None, "it is not known whose client asks")
+        return Said(None, "the requesting client belongs to no known approver")
     hit = sorted(wanted.words & set(facts.initiator_roles))
     return Said(
         bool(hit),
-        f"whoever asks has role {hit[0]}" if hit else f"whoever asks has none of the roles {wanted}",
+        f"the requester has role {hit[0]}" if hit else f"the requester has none of the roles {wanted}",
     )
 
 
@@ -68,19 +73,19 @@ def _approved_by(wanted: People, _profile: Profile, facts: Facts) -> Said:
 
 PEOPLE = (
     Condition(
-        "asked_by", "policy-initiator", "the client that asks is one of these", "[desk]", _CLIENT, read_whos,
+        "asked_by", "policy-initiator", "the requesting client is one of these", "[desk]", _CLIENT, read_whos,
         typed(Words, _asked_by), ordered(Words, lambda a, b: a.words <= b.words),
     ),
     Condition(
-        "asked_by_role", "policy-initiator-role", "the person whose client asks has one of these roles",
+        "asked_by_role", "policy-initiator-role", "the approver who owns the requesting client has one of these roles",
         "[treasurer]", _CLIENT, read_whos, typed(Words, _asked_by_role),
         ordered(Words, lambda a, b: a.words <= b.words),
     ),
     Condition(
         "approved_by", "policy-approved-by",
-        "so many people of each role have said yes to this spend; the asker never counts",
-        "{treasurer: 2}", _LETTERS, read_people, typed(People, _approved_by), ordered(People, People.within),
+        "this many approvers of each role have approved; the requester never counts",
+        "{treasurer: 2}", _REPLIES, read_people, typed(People, _approved_by), ordered(People, People.within),
         frozenset({WHEN, LIMITS}),
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The conditions on people, in the order of the reference page."""

@@ -1,4 +1,4 @@
-"""Conditions about time, the chain, and how the transaction is locked."""
+"""Conditions on the time, the chain and the transaction's locks."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ _CLOCK = "the policy clock, in the profile's time zone"
 _SPEND = "the transaction"
 NO_CLOCK = "this node has no clock"
 IN_DOUBT = "the clock jumped, or the node restarted, and nobody has confirmed the time"
-"""While that is so the policy clock may lie behind, and what is old would seem fresh."""
+"""The reason why time conditions are undecidable: the policy clock may be behind, making old things seem recent."""
 _DATE = re.compile(r"([0-9]{4})-([0-9]{2})-([0-9]{2})")
 
 
 def _local(profile: Profile, facts: Facts) -> datetime | str:
-    """The policy's time in the profile's zone, or why it is not known."""
+    """Return the policy time in the profile's zone, or a string explaining why it is unknown."""
     if profile.zone is None:
         return "the profile names no time zone"
     if facts.clock is None:
@@ -59,14 +59,14 @@ def _read_days(node: Node, context: Context) -> Value:
 
 
 def _read_date(node: Node, context: Context) -> Value:
-    """Midnight at which a day begins in the profile's zone, in ms."""
+    """Parse a date and return its start in the profile's zone, in ms."""
     hint = "write a date such as `2027-01-31`"
     text = need_text(node, hint)
-    found, zone = _DATE.fullmatch(text), need_zone(node, context)
+    match, zone = _DATE.fullmatch(text), need_zone(node, context)
     try:
-        if found is None:
+        if match is None:
             raise ValueError(text)
-        moment = datetime(int(found[1]), int(found[2]), int(found[3]), tzinfo=zone.tz)
+        moment = datetime(int(match[1]), int(match[2]), int(match[3]), tzinfo=zone.tz)
         return int(moment.timestamp()) * 1000
     except (ValueError, OverflowError):
         raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a date; {hint}") from None
@@ -80,8 +80,8 @@ def _before(date_ms: int, profile: Profile, facts: Facts) -> Said:
 
 
 def _from(date_ms: int, profile: Profile, facts: Facts) -> Said:
-    said = _before(date_ms, profile, facts)
-    return said if said.holds is None else Said(not said.holds, said.text)
+    result = _before(date_ms, profile, facts)
+    return result if result.holds is None else Said(not result.holds, result.text)
 
 
 def _locked(_profile: Profile, facts: Facts) -> Said:
@@ -92,19 +92,17 @@ def _locked(_profile: Profile, facts: Facts) -> Said:
 
 def _replaceable(_profile: Profile, facts: Facts) -> Said:
     signals = any(coin.sequence < 0xFFFFFFFE for coin in facts.spend.inputs)
-    return Said(
-        signals, "it can be replaced (BIP 125)" if signals else "it does not signal that it can be replaced"
-    )
+    return Said(signals, "it signals RBF (BIP 125)" if signals else "it does not signal RBF")
 
 
 def _coins(facts: Facts) -> tuple[ChainFacts, list[CoinFacts]] | str:
-    """The chain and where each coin stands in it."""
+    """Return the chain facts and those of each input, or a string explaining why they are unknown."""
     if facts.chain is None:
         return NO_CHAIN
-    found = [facts.chain.coins.get(coin.outpoint) for coin in facts.spend.inputs]
-    if any(coin is None for coin in found):
-        return "the chain does not know every coin"
-    return facts.chain, [coin for coin in found if coin is not None]
+    coins = [facts.chain.coins.get(coin.outpoint) for coin in facts.spend.inputs]
+    if any(coin is None for coin in coins):
+        return "the chain backend does not know every coin"
+    return facts.chain, [coin for coin in coins if coin is not None]
 
 
 def _confirmations(_profile: Profile, facts: Facts) -> int | str:
@@ -132,7 +130,7 @@ def _tip(most_ms: int, _profile: Profile, facts: Facts) -> Said:
         return Said(None, NO_CLOCK if facts.clock is None else IN_DOUBT)
     age_ms = max(0, facts.clock.now_ms - facts.chain.tip_at_ms)
     return Said(
-        age_ms <= most_ms, f"the newest block is {remaining(age_ms)} old; the most is {duration(most_ms)}"
+        age_ms <= most_ms, f"the newest block is {remaining(age_ms)} old; the maximum is {duration(most_ms)}"
     )
 
 
@@ -142,25 +140,25 @@ TIMES = (
         typed(Words, _days), ordered(Words, lambda a, b: a.words <= b.words),
     ),
     Condition(
-        "hours", "policy-hours", "the time of day lies within", "09:00-17:00", _CLOCK, read_hours,
+        "hours", "policy-hours", "the time of day is in this range", "09:00-17:00", _CLOCK, read_hours,
         typed(Hours, _hours), ordered(Hours, Hours.within),
     ),
     Condition(
-        "before", "policy-before", "the day has not come yet", "2027-01-31", _CLOCK, _read_date,
+        "before", "policy-before", "today is before this date", "2027-01-31", _CLOCK, _read_date,
         typed(int, _before), ordered(int, lambda a, b: a <= b),
     ),
     Condition(
-        "since", "policy-since", "the day has come", "2027-01-31", _CLOCK, _read_date, typed(int, _from),
+        "since", "policy-since", "today is this date or later", "2027-01-31", _CLOCK, _read_date, typed(int, _from),
         ordered(int, lambda a, b: a >= b),
     ),
-    flag("locked", "policy-locked", "a locktime keeps it out of the chain until a block or a time", _SPEND, _locked),
-    flag("replaceable", "policy-replaceable", "it signals that it can be replaced (BIP 125)", _SPEND, _replaceable),
+    flag("locked", "policy-locked", "it has an active locktime", _SPEND, _locked),
+    flag("replaceable", "policy-replaceable", "it signals RBF (BIP 125)", _SPEND, _replaceable),
     at_least(
         "confirmations", COUNT, _confirmations, "the newest coin's confirmations are",
         "the confirmations of every coin are", CHAIN, tag="policy-confirmations",
     ),
     at_least(
-        "coin_age", DURATION, _coin_age, "the newest coin's age is", "every coin has been in the chain for",
+        "coin_age", DURATION, _coin_age, "the newest coin's age is", "every coin has been confirmed for",
         CHAIN, tag="policy-coin-age",
     ),
     Condition(
@@ -168,4 +166,4 @@ TIMES = (
         CHAIN, read_unit(DURATION), typed(int, _tip), ordered(int, lambda a, b: a <= b), frozenset({WHEN, LIMITS}),
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The time conditions, in the order of the reference page."""

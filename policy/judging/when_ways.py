@@ -1,4 +1,4 @@
-"""Conditions about the way by which a spend is made: the ordinary one, or a recovery leaf of the wallet."""
+"""Conditions on the spending path: the ordinary one, or a recovery leaf."""
 
 from __future__ import annotations
 
@@ -16,17 +16,15 @@ def _recovery(_profile: Profile, facts: Facts) -> Said:
     used = facts.spend.leaf
     return Said(
         used is not None,
-        "it is spent the ordinary way" if used is None else f"it is spent by the recovery leaf {used.name}",
+        "it uses the ordinary spending path" if used is None else f"it uses the recovery leaf {used.name}",
     )
 
 
 def _by_leaf(wanted: Words, _profile: Profile, facts: Facts) -> Said:
     used = facts.spend.leaf
     if used is None:
-        return Said(False, "it is spent the ordinary way, by no recovery leaf")
-    return Said(
-        used.name in wanted.words, f"it is spent by the recovery leaf {used.name}; those named are {wanted}"
-    )
+        return Said(False, "it uses the ordinary spending path, not a recovery leaf")
+    return Said(used.name in wanted.words, f"it uses the recovery leaf {used.name}; the rule lists {wanted}")
 
 
 def _timed(_profile: Profile, facts: Facts) -> Said:
@@ -40,19 +38,19 @@ def _outsiders(_profile: Profile, facts: Facts) -> Said:
     names = () if way is None else way.outsiders
     return Said(
         bool(names),
-        f"participants that are no nodes may sign too: {', '.join(names)}" if names else "only nodes sign it",
+        f"participants other than nodes may also sign: {', '.join(names)}" if names else "only nodes sign it",
     )
 
 
 WAYS = (
-    flag("recovery", "policy-recovery", "it is spent by a recovery leaf, whichever", _WALLET, _recovery),
+    flag("recovery", "policy-recovery", "it uses any recovery leaf", _WALLET, _recovery),
     Condition(
-        "by_leaf", "policy-by-leaf", "it is spent by one of these recovery leaves", "[inheritance]", _WALLET,
+        "by_leaf", "policy-by-leaf", "it uses one of these recovery leaves", "[inheritance]", _WALLET,
         read_whos, typed(Words, _by_leaf), ordered(Words, lambda a, b: a.words <= b.words),
     ),
-    flag("leaf_timed", "policy-leaf-timed", "the leaf by which it is spent has a lock time", _WALLET, _timed),
+    flag("leaf_timed", "policy-leaf-timed", "its recovery leaf has a timelock", _WALLET, _timed),
     flag(
-        "outsiders", "policy-outsiders", "participants that are no nodes may sign it too", _CHARTER, _outsiders,
+        "outsiders", "policy-outsiders", "participants other than nodes may also sign it", _CHARTER, _outsiders,
     ),
 )  # fmt: skip
-"""In the order of the reference page."""
+"""The spending path conditions, in the order of the reference page."""

@@ -1,1 +1,1 @@
-"""What is odd in a profile, or in a set of profiles."""
+"""Checks for likely mistakes in one profile or in a wallet's set of profiles."""

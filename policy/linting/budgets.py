@@ -1,4 +1,4 @@
-"""Limits over time: whether anything bounds what leaves, and whether a node's part of it carries a payment."""
+"""Lint checks for velocity limits: missing limits, and a node's share that is too small for a tier's payments."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from policy.profile.wording import sats
 
 
 def budgets(profile: Profile, known: Known) -> Iterator[Remark]:
-    """The remarks on velocity."""
+    """Yield remarks on the profile's velocity limits."""
     if profile.base is not None and profile.velocity is None:
-        return  # it leaves that to what it extends
+        return  # it defers to its base
     auto = [
         tier
         for tier in profile.tiers
@@ -37,22 +37,22 @@ def _unbounded(profile: Profile, auto: list[Tier]) -> Iterator[Remark]:
     rules = profile.velocity or ()
     if any(rule.sum_sats is not None and rule.per is None for rule in rules):
         return
-    bare = [
+    unlimited = [
         tier for tier in auto if not any(isinstance(c.value, Velocity) for c in (*tier.clauses, *tier.limits))
     ]
     what = "no window limits the sum" if rules else "velocity is unlimited"
     line = rules[0].line if rules else 0
-    mend = "write a window, such as `{window: 24h, sum: 0.1btc}`"
-    if bare:
-        text = f"{what}, and tier `{bare[0].name}` approves by itself: nothing bounds what leaves in a day"
-        yield Remark.warning(line or bare[0].line, "limits.velocity", text, mend)
+    fix = "write a window, such as `{window: 24h, sum: 0.1btc}`"
+    if unlimited:
+        text = f"{what}, and tier `{unlimited[0].name}` approves automatically: daily spending has no limit"
+        yield Remark.warning(line or unlimited[0].line, "limits.velocity", text, fix)
     elif profile.tiers and not auto:
-        text = f"{what}: only people's yes bounds what leaves"
-        yield Remark.note(line, "limits.velocity", text, mend)
+        text = f"{what}: only manual approval limits spending"
+        yield Remark.note(line, "limits.velocity", text, fix)
 
 
 def _part(profile: Profile, tier: Tier, wallet: WalletFacts, *, automatic: bool) -> Iterator[Remark]:
-    """The first window whose part for this node is below the largest payment of a tier."""
+    """Yield a remark on the first window in which this node's share is below the tier's largest payment."""
     if tier.then.refuse or tier.then.freeze:
         return
     caps = [
@@ -69,7 +69,7 @@ def _part(profile: Profile, tier: Tier, wallet: WalletFacts, *, automatic: bool)
             continue
         most = "any amount" if largest is None else sats(largest)
         text = (
-            f"tier `{tier.name}` is for {most}, but more than {sats(part)} is refused: this node's part of "
+            f"tier `{tier.name}` allows {most}, but more than {sats(part)} is refused: this node's part of "
             f"{sats(rule.sum_sats)} per {rule.window} ({wallet.t}-of-{wallet.n})"
         )
         kind = Remark.warning if automatic and caps else Remark.note

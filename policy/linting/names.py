@@ -1,4 +1,4 @@
-"""Names: lists and coins that nothing uses, roles and people that nobody has, quorums that cannot be."""
+"""Lint checks for names: unused lists and coins, unknown roles and clients, and impossible quorums."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from policy.profile.values import CoinSet, Destinations, People, Words
 
 
 def names(profile: Profile, known: Known) -> Iterator[Remark]:
-    """The remarks on names."""
+    """Yield remarks on the lists, coins, roles and clients that the profile names."""
     yield from _unused_lists(profile)
     yield from _unused_coins(profile)
     yield from _quorums(profile, known)
@@ -25,12 +25,12 @@ def names(profile: Profile, known: Known) -> Iterator[Remark]:
 def _unused_lists(profile: Profile) -> Iterator[Remark]:
     clauses = list(clauses_of(profile))
     if any(clause.key == "listed_for" for clause in clauses):
-        return  # looks at all of them
+        return  # `listed_for` uses every list
     named = [clause.value for clause in clauses if isinstance(clause.value, Destinations)]
-    used = {word for places in named for word in places.words}
-    inside = frozenset[bytes]().union(*(places.scripts for places in named))
-    for name, places in profile.lists.items():
-        if name not in used and not (places.scripts and places.scripts <= inside):
+    used = {word for destinations in named for word in destinations.words}
+    inside = frozenset[bytes]().union(*(destinations.scripts for destinations in named))
+    for name, destinations in profile.lists.items():
+        if name not in used and not (destinations.scripts and destinations.scripts <= inside):
             yield Remark.warning(0, f"lists.{name}", "is used by no rule", "name it in a rule, or remove it")
 
 
@@ -57,24 +57,24 @@ def _quorums(profile: Profile, known: Known) -> Iterator[Remark]:
             )  # fmt: skip
         elif known.wallet is not None and 0 < demands.need_nodes <= known.wallet.t:
             yield Remark.note(
-                tier.line, f"{path}.nodes", f"decides nothing: {known.wallet.t} nodes sign in any case",
+                tier.line, f"{path}.nodes", f"has no effect: {known.wallet.t} nodes sign in any case",
                 f"write more than {known.wallet.t}, or leave it out",
             )  # fmt: skip
-        strangers = sorted(set(demands.roles) - roles) if roles else []
-        if strangers:
+        unknown = sorted(set(demands.roles) - roles) if roles else []
+        if unknown:
             yield Remark.error(
-                tier.line, f"{path}.roles", f"`{tier.name}` can never approve: no node has the role {strangers[0]}",
+                tier.line, f"{path}.roles", f"`{tier.name}` can never approve: no node has the role {unknown[0]}",
                 f"write roles of this wallet: {', '.join(sorted(roles))}",
             )  # fmt: skip
         for never in demands.never_only:
             if roles and roles <= never:
                 yield Remark.error(
-                    tier.line, f"{path}.never_only", f"`{tier.name}` can never approve: these are all roles there are",
+                    tier.line, f"{path}.never_only", f"`{tier.name}` can never approve: this set contains every role",
                     "leave one out",
                 )  # fmt: skip
             elif roles and not never & roles:
                 yield Remark.warning(
-                    tier.line, f"{path}.never_only", "decides nothing: no node has one of these roles",
+                    tier.line, f"{path}.never_only", "has no effect: no node has any of these roles",
                     f"write roles of this wallet: {', '.join(sorted(roles))}",
                 )  # fmt: skip
 
@@ -89,7 +89,7 @@ def _clients(profile: Profile, roster: Names) -> Iterator[Remark]:
                 yield Remark.warning(
                     clause.line,
                     path,
-                    f"the roster does not know `{name}`",
+                    f"`{name}` is not in the roster",
                     _choose(known, "clients or roles"),
                 )
     if profile.intents is not None:
@@ -133,7 +133,7 @@ def _change(profile: Profile, roster: Names) -> Iterator[Remark]:
     for role in rule.nodes:
         if role not in roster.nodes:
             yield Remark.error(
-                rule.line, "change.nodes", f"no node has the role {role}, so nothing can ever be loosened",
+                rule.line, "change.nodes", f"no node has the role {role}, so the policy can never be loosened",
                 _choose(roster.nodes, "roles"),
             )  # fmt: skip
     for role in rule.cancel:
@@ -148,7 +148,7 @@ def _change(profile: Profile, roster: Names) -> Iterator[Remark]:
 
 def _choose(known: frozenset[str], what: str) -> str:
     return (
-        f"write {what} of the roster: {', '.join(sorted(known))}"
+        f"use {what} from the roster: {', '.join(sorted(known))}"
         if known
         else f"the roster has no {what} yet"
     )

@@ -1,4 +1,4 @@
-"""What a node without network cannot judge: it has no clock that it can trust, and sees no chain."""
+"""Lint checks for an air-gapped signer, which has no trusted clock and no chain backend."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _LIFETIME = "write `window: lifetime`, or `pace: {min_blocks: 144}`"
 
 
 def offline(profile: Profile) -> Iterator[Remark]:
-    """An error for each rule that needs a clock or the chain, also in the profile's base."""
+    """Yield an error for each rule in the profile or its base that needs a clock or the chain."""
     for rule in profile.velocity or ():
         if rule.window != Lifetime():
             yield _lacks("clock", rule.line, "limits.velocity", _LIFETIME)
@@ -59,4 +59,4 @@ def _action(path: str, action: Action, line: int) -> Iterator[Remark]:
 
 
 def _lacks(source: str, line: int, path: str, mend: str = _ELSEWHERE) -> Remark:
-    return Remark.error(line, path, f"needs a {source}, and an offline node has none that it can trust", mend)
+    return Remark.error(line, path, f"needs a trusted {source}, which an air-gapped signer lacks", mend)

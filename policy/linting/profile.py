@@ -1,7 +1,7 @@
-"""What is odd in one profile that loads: rules that never decide, limits that cut others off, facts without a source.
+"""The linter for one valid profile. It finds unreachable rules, conflicting limits and facts without a source.
 
-Each remark says where, what, and how to mend it. An error is something that nobody can mean (a rule that can never
-do anything); a warning is most likely a mistake; a note is worth knowing.
+Each remark has a location, a problem and a fix. An error cannot be intended (such as a rule that never
+applies), a warning is probably a mistake, and a note is informational.
 """
 
 from __future__ import annotations
@@ -26,34 +26,34 @@ _SHORT_COOLDOWN_MS = 3_600_000
 
 
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
-    """Every remark on a profile, by line. What is below it (its base) is looked at as a file of its own."""
+    """Return all remarks on a profile, sorted by line. Lint its base separately."""
     checks: tuple[Callable[[Profile, Known], Iterator[Remark]], ...] = (
         _whole, rules, tiers, budgets, names, swaps, _change,
     )  # fmt: skip
-    found = dict.fromkeys(remark for check in checks for remark in check(profile, known))
-    found |= dict.fromkeys(offline(profile) if known.is_offline else ())
-    return tuple(sorted(found, key=lambda remark: (remark.line, -remark.severity, remark.path)))
+    remarks = dict.fromkeys(remark for check in checks for remark in check(profile, known))
+    remarks |= dict.fromkeys(offline(profile) if known.is_offline else ())
+    return tuple(sorted(remarks, key=lambda remark: (remark.line, -remark.severity, remark.path)))
 
 
 def _whole(profile: Profile, known: Known) -> Iterator[Remark]:
     if profile.receive_only.value:
         if profile.tiers:
             yield Remark.note(
-                profile.tiers_line, "tiers", "decide nothing while `receive_only` is true",
+                profile.tiers_line, "tiers", "have no effect while `receive_only` is true",
                 "leave them out, or write `receive_only: false`",
             )  # fmt: skip
     elif not profile.tiers and profile.base is None:
         yield Remark.warning(
             profile.tiers_line, "tiers", "are missing, so everything is refused",
-            "write a tier, or `receive_only: true` if that is meant",
+            "write a tier, or `receive_only: true` if that is intended",
         )  # fmt: skip
     for tag in () if known.is_offline else RULES:
         for setting in tag.settings:
             if tag.source == CHAIN and setting.key in profile.written:
                 yield Remark.warning(
                     profile.line(setting), setting.key,
-                    "needs a source of the chain; at a node without one every spend is refused",
-                    "name one there (`chain` in config.yaml; docs/howto/your-own-node.md)",
+                    "needs a chain backend; a node without one refuses every spend",
+                    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md)",
                 )  # fmt: skip
 
 
@@ -62,8 +62,8 @@ def _change(profile: Profile, _known: Known) -> Iterator[Remark]:
     if not rule.line and profile.base is None:
         yield Remark.note(
             0, "change",
-            f"is not written: a looser file takes force {duration(rule.cooldown_ms)} after the owner alone says so",
-            "write `change: {cooldown: 48h, nodes: [ROLE]}` if others are to agree",
+            f"is not set: the owner alone can loosen the policy, after {duration(rule.cooldown_ms)}",
+            "write `change: {cooldown: 48h, nodes: [ROLE]}` if others must agree",
         )  # fmt: skip
     elif rule.line and rule.cooldown_ms < _SHORT_COOLDOWN_MS:
         yield Remark.warning(

@@ -1,4 +1,4 @@
-"""What a linter says, and what it may know besides the file."""
+"""The linter's results, and the optional context that it uses besides the file."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from policy.judging.facts import WalletFacts
 
 
 class Severity(IntEnum):
-    """How bad it is."""
+    """The severity of a remark."""
 
     NOTE = 0
     WARNING = 1
@@ -19,7 +19,7 @@ class Severity(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Remark:
-    """One remark: the line (0: what is not written), the path in the file, what is odd, and how to mend it."""
+    """One lint result. `line` is 0 for something absent, `text` is the problem, and `mend` is the suggested fix."""
 
     severity: Severity
     line: int
@@ -29,23 +29,23 @@ class Remark:
 
     @classmethod
     def error(cls, line: int, path: str, text: str, mend: str) -> Remark:
-        """Nobody can mean this."""
+        """Return a remark on something that cannot be intended."""
         return cls(Severity.ERROR, line, path, text, mend)
 
     @classmethod
     def warning(cls, line: int, path: str, text: str, mend: str) -> Remark:
-        """Most likely a mistake."""
+        """Return a remark on a probable mistake."""
         return cls(Severity.WARNING, line, path, text, mend)
 
     @classmethod
     def note(cls, line: int, path: str, text: str, mend: str) -> Remark:
-        """Worth knowing."""
+        """Return an informational remark."""
         return cls(Severity.NOTE, line, path, text, mend)
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """Who the roster knows: roles of nodes, clients, and how many people hold each role."""
+    """The roster's node roles, its client names, and the number of approvers per role."""
 
     nodes: frozenset[str]
     clients: frozenset[str]
@@ -54,7 +54,7 @@ class Names:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What is known besides the file; None where it is not. `request_ms` is how long a request lives at most."""
+    """The linter's context, with None for anything unknown. `request_ms` is the maximum lifetime of a request."""
 
     wallet: WalletFacts | None = None
     names: Names | None = None

@@ -1,4 +1,4 @@
-"""Rules by themselves: conditions that contradict each other, that are past, or whose fact has no source."""
+"""Lint checks for single rules: contradictory conditions, past dates, and facts without a source."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _CLOCK = ("days", "hours", "before", "since")
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A deny rule or a tier, as far as its conditions go. `path` is where it stands, such as `tiers[0]`."""
+    """The conditions of a deny rule or a tier. `path` is its location, such as `tiers[0]`."""
 
     path: str
     name: str
@@ -28,18 +28,18 @@ class Rule:
 
     @property
     def is_tier(self) -> bool:
-        """Whether it is a tier, and not a deny rule."""
+        """True for a tier, False for a deny rule."""
         return self.path.startswith("tiers")
 
     def places(self) -> Iterator[tuple[str, Clause]]:
-        """Each of its conditions with its path."""
-        for word, clauses in (("when", self.when), ("unless", self.unless), ("limits", self.limits)):
+        """Yield each of the rule's conditions with its path."""
+        for section, clauses in (("when", self.when), ("unless", self.unless), ("limits", self.limits)):
             for clause in clauses:
-                yield f"{self.path}.{word}.{clause.key}", clause
+                yield f"{self.path}.{section}.{clause.key}", clause
 
 
 def rules_in(profile: Profile) -> Iterator[Rule]:
-    """All deny rules and tiers of one file."""
+    """Yield the deny rules and tiers of a profile, excluding its base."""
     for number, deny in enumerate(profile.deny):
         yield Rule(f"deny[{number}]", deny.name, deny.line, deny.clauses, deny.unless)
     for number, tier in enumerate(profile.tiers):
@@ -47,17 +47,17 @@ def rules_in(profile: Profile) -> Iterator[Rule]:
 
 
 def narrower(a: Clause, b: Clause) -> bool:
-    """Whether whatever fits the one surely fits the other."""
+    """Return True if every spend that matches `a` provably matches `b`."""
     return a.key == b.key and CONDITIONS[a.key].narrower(a.value, b.value)
 
 
 def implies(have: tuple[Clause, ...], wanted: tuple[Clause, ...]) -> bool:
-    """Whether whatever fits all of these surely fits all of the others."""
+    """Return True if every spend that matches all of `have` provably matches all of `wanted`."""
     return all(any(narrower(mine, theirs) for mine in have) for theirs in wanted)
 
 
 def rules(profile: Profile, known: Known) -> Iterator[Remark]:
-    """The remarks on each rule by itself."""
+    """Yield the remarks that concern a single rule."""
     clocked = False
     for rule in rules_in(profile):
         yield from _contradicts(rule)
@@ -73,8 +73,7 @@ def rules(profile: Profile, known: Known) -> Iterator[Remark]:
         if isinstance(rule_.window, Calendar):
             yield Remark.note(
                 rule_.line, "limits.velocity",
-                f"a window by the calendar counts as the longest {rule_.window.period.value} there is while the clock "
-                "is in doubt, as after every restart", "confirm the clock then (`assent clock`), or write a length",
+                f"after a restart or clock jump, this window rolls over the longest possible {rule_.window.period.value} " "until the clock is confirmed", "run `assent clock confirm` then, or use a duration",
             )  # fmt: skip
             break
 
@@ -86,7 +85,7 @@ def _contradicts(rule: Rule) -> Iterator[Remark]:
     for clause in rule.when:
         against = next((text for other in rule.when if (text := clash(clause, other))), "")
         if against:
-            effect = "fits nothing" if rule.is_tier else "never holds"
+            effect = "matches nothing" if rule.is_tier else "never holds"
             yield Remark.error(
                 clause.line, f"{rule.path}.when.{clause.key}", f"`{rule.name}` {effect}: {against}",
                 "change one of the two, or remove the rule",
@@ -97,12 +96,12 @@ def _contradicts(rule: Rule) -> Iterator[Remark]:
         if broken:
             yield Remark.error(
                 limit.line, f"{rule.path}.limits.{limit.key}",
-                f"`{rule.name}` refuses whatever fits it: {broken}", "raise the limit, or change `when`",
+                f"`{rule.name}` refuses every spend that it matches: {broken}", "raise the limit, or change `when`",
             )  # fmt: skip
 
 
 def clash(a: Clause, b: Clause) -> str:
-    """Why no spend fits both of two conditions; empty where one may."""
+    """Return why no spend can match both conditions, or "" if one might."""
     if isinstance(a.value, int) and isinstance(b.value, int):
         stem = a.key.removesuffix("_up_to")
         if a.key.endswith("_up_to") and b.key == f"{stem}_above" and a.value <= b.value:
@@ -110,7 +109,7 @@ def clash(a: Clause, b: Clause) -> str:
         if (a.key, b.key) == ("before", "since") and a.value <= b.value:
             return "`before` is not after `since`"
         if (a.key, b.key) == ("round_trip", "sent_above") and a.value:
-            return "a round trip sends nothing to others"
+            return "a self-transfer sends nothing to others"
     if isinstance(a.value, Destinations) and isinstance(b.value, Destinations):
         apart = a.value.is_apart_from(b.value)
         return (
@@ -129,7 +128,7 @@ def _excused(rule: Rule) -> Iterator[Remark]:
     if rule.unless and implies(rule.when, rule.unless):
         yield Remark.error(
             rule.unless[0].line, f"{rule.path}.unless",
-            f"`{rule.name}` never applies: whatever fits `when` fits `unless` too",
+            f"`{rule.name}` never applies: every spend that matches `when` also matches `unless`",
             "make `unless` narrower than `when`",
         )  # fmt: skip
 
@@ -140,29 +139,29 @@ def _excused(rule: Rule) -> Iterator[Remark]:
 def _past(rule: Rule, known: Known) -> Iterator[Remark]:
     if known.now_ms is None:
         return
-    effect = "fits nothing any more" if rule.is_tier else "never holds any more"
+    effect = "no longer matches anything" if rule.is_tier else "no longer applies"
     for clause in rule.when:
         if not isinstance(clause.value, int) or clause.value > known.now_ms:
             continue
         path = f"{rule.path}.when.{clause.key}"
         if clause.key == "before":
-            text, mend = (
-                f"the day is past, so `{rule.name}` {effect}",
-                "remove the rule, or write a later day",
+            text, fix = (
+                f"the date has passed, so `{rule.name}` {effect}",
+                "remove the rule, or write a later date",
             )
-            yield Remark.warning(clause.line, path, text, mend)
+            yield Remark.warning(clause.line, path, text, fix)
         elif clause.key == "since":
-            yield Remark.note(clause.line, path, "the day is past, so this always holds", "leave it out")
+            yield Remark.note(clause.line, path, "the date has passed, so this always holds", "leave it out")
 
 
 def _clock(rule: Rule) -> Iterator[Remark]:
     for path, clause in rule.places():
         if clause.key in _CLOCK:
-            effect = "the tier does not fit" if rule.is_tier else "the rule refuses"
+            effect = "the tier does not match" if rule.is_tier else "the rule refuses"
             yield Remark.note(
                 clause.line, path,
-                f"cannot be decided while the clock is in doubt, as after every restart: then {effect}",
-                "confirm the clock then (`assent clock`), or let peers' clocks do so",
+                f"cannot be decided while the clock is untrusted, as after every restart; then {effect}",
+                "run `assent clock confirm` then, or wait for peers to confirm the clock",
             )  # fmt: skip
 
 
@@ -174,13 +173,17 @@ def _no_source(rule: Rule) -> Iterator[Remark]:
         if CONDITIONS[clause.key].source != CHAIN:
             continue
         if ".unless." in path:
-            effect = "never excuses" if not rule.is_tier else "always excuses, unless another one fails"
+            effect = (
+                "it exempts nothing"
+                if not rule.is_tier
+                else "the tier is skipped, unless another `unless` condition is false"
+            )
         elif rule.is_tier:
-            effect = f"`{rule.name}` refuses" if ".limits." in path else f"`{rule.name}` never fits"
+            effect = f"`{rule.name}` refuses" if ".limits." in path else f"`{rule.name}` never matches"
         else:
-            effect = f"`{rule.name}` refuses whatever its other conditions fit"
+            effect = f"`{rule.name}` refuses all that its other conditions match"
         yield Remark.warning(
             clause.line, path,
-            f"needs a source of the chain; at a node without one {effect}",
-            "name one there (`chain` in config.yaml; docs/howto/your-own-node.md)",
+            f"needs a chain backend; at a node without one, {effect}",
+            "configure one (`chain` in config.yaml; docs/howto/your-own-node.md)",
         )  # fmt: skip

@@ -1,4 +1,4 @@
-"""Lightning invoices: payees that cannot be paid, and keys that stand for more than one payee."""
+"""Lint checks for Lightning invoices: payees that cannot be paid, and node keys shared by several payees."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _USUAL_BLOCKS = 1_008
 
 
 def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
-    """The remarks on invoices."""
+    """Yield remarks on the profile's Lightning payees and swap limits."""
     limits, root = profile.swaps, list(layers(profile))[-1]
     paid = [
         (clause.line, f"tiers[{number}].when.{clause.key}", clause.value.scripts)
@@ -27,12 +27,13 @@ def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
     for line, path, payees in paid:
         if root.swaps is None and any(map(is_lightning, payees)):
             yield Remark.warning(
-                line, path, "names invoices, and all are refused", f"write `limits.swaps` in `{root.name}`"
+                line,
+                path,
+                "names invoices, but swaps are not enabled",
+                f"write `limits.swaps` in `{root.name}`",
             )
         if any(map(node_of, payees)):
-            text = (
-                "names a Lightning node: a custodian's key stands for all its customers, a thief among them"
-            )
+            text = "names a Lightning node: if it is a custodian's, any of its customers can be paid"
             yield Remark.warning(line, path, text, "list only nodes that their payees run themselves")
     if limits is None:
         return
@@ -44,8 +45,8 @@ def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
         text = f"two quorums of a {known.wallet.t}-of-{known.wallet.n} can each pay the same invoice"
         yield Remark.warning(limits.line, "limits.swaps", text, "pay invoices only within a small budget")
     if limits.timeout_ms < _USUAL_BLOCKS * BLOCK_MS:
-        text = f"is less than the {_USUAL_BLOCKS:_} blocks that providers usually want"
+        text = f"is less than the {_USUAL_BLOCKS:_} blocks that providers usually require"
         yield Remark.note(limits.line, "limits.swaps.timeout", text, "write `14d`")
     if profile.network not in {Network.REGTEST, *CHECKPOINTS}:
-        text = f"needs a source of the chain on {profile.network.value}"
-        yield Remark.note(limits.line, "limits.swaps", text, "name one (`chain` in config.yaml)")
+        text = f"needs a chain backend on {profile.network.value}"
+        yield Remark.note(limits.line, "limits.swaps", text, "configure one (`chain` in config.yaml)")

@@ -1,4 +1,4 @@
-"""Tiers against tiers, deny rules and limits: which can never decide, and where more is easier than less."""
+"""Lint checks for tiers: unreachable ones, and those that make a larger payment easier than a smaller one."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _LIMITS: tuple[tuple[str, Setting[int]], ...] = (
 )
 
 _AMOUNTS = {"sent_up_to", "total_up_to", "velocity"}
-"""What bounds a tier by money."""
+"""The conditions that limit a tier by amount."""
 
 
 def rank(tier: Tier) -> int:
-    """How strict a tier is: approve, ask or grant, wait, refuse."""
+    """Return a tier's strictness: 0 for approve, 1 for ask or grant, 2 for wait, 3 for refuse or freeze."""
     then = tier.then
     if then.refuse or then.freeze:
         return 3
@@ -31,7 +31,7 @@ def rank(tier: Tier) -> int:
 
 
 def tiers(profile: Profile, known: Known) -> Iterator[Remark]:
-    """The remarks on tiers."""
+    """Yield remarks on the profile's tiers."""
     numbered = list(enumerate(profile.tiers))
     shadowed: set[int] = set()
     for (_, first), (number, later) in combinations(numbered, 2):
@@ -45,26 +45,27 @@ def tiers(profile: Profile, known: Known) -> Iterator[Remark]:
             yield from _denied(profile, number, tier)
             yield from _cut_off(profile, number, tier)
         yield from _times(number, tier, known)
-        yield from _words(number, tier)
-    yield from _deny_words(profile)
+        yield from _action_remarks(number, tier)
+    yield from _deny_remarks(profile)
 
 
 def covers(first: Tier, later: Tier) -> bool:
-    """Whether whatever fits the later tier surely fits the first."""
-    # Who is not excused by the later's `unless` must not be by the first's: its `unless` must imply the later's.
+    """Return True if every spend that matches `later` provably matches `first`."""
+    # The first tier must not exclude a spend that the later one keeps, so its `unless` must imply the later
+    # one's.
     excused = not first.unless or (bool(later.unless) and implies(first.unless, later.unless))
     return excused and implies(later.clauses, first.clauses)
 
 
 def _shadowed(first: Tier, number: int, later: Tier) -> Remark:
-    text = f"`{later.name}` never decides: whatever fits it fits `{first.name}` before it"
-    mend = f"move it above `{first.name}` (line {first.line}), or remove it"
+    text = f"`{later.name}` is unreachable: `{first.name}` matches all of its spends first"
+    fix = f"move it above `{first.name}` (line {first.line}), or remove it"
     kind = Remark.error if rank(later) > rank(first) else Remark.warning
-    return kind(later.line, f"tiers[{number}]", text, mend)
+    return kind(later.line, f"tiers[{number}]", text, fix)
 
 
 def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
-    """A larger amount falls through to a tier that asks less than the one for smaller amounts."""
+    """Yield a warning if amounts above the bound of `first` fall through to a less strict tier."""
     if rank(later) >= rank(first) or rank(first) == 3:
         return
     for bound in first.clauses:
@@ -78,9 +79,8 @@ def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
         if implies(others, rest) or (others and implies(rest, others)):
             yield Remark.warning(
                 later.line, f"tiers[{number}]",
-                f"`{later.name}` lets more pass with less than `{first.name}`: what is above its `{bound.key}` falls "
-                f"through to `{later.then.words}`",
-                f"narrow `{later.name}`, or let it be as strict as `{first.name}` (line {first.line})",
+                f"`{later.name}` is less strict than `{first.name}` for larger amounts: spends above " f"`{bound.key}` fall through to `{later.then.words}`",
+                f"narrow `{later.name}`, or make it as strict as `{first.name}` (line {first.line})",
             )  # fmt: skip
             return
 
@@ -96,7 +96,7 @@ def _denied(profile: Profile, number: int, tier: Tier) -> Iterator[Remark]:
 
 
 def _cut_off(profile: Profile, number: int, tier: Tier) -> Iterator[Remark]:
-    """Where a limit on every spend lies below what a tier is for."""
+    """Yield remarks where a global limit is below the amounts that a tier allows."""
     if rank(tier) == 3:
         return
     for stem, setting in _LIMITS:
@@ -114,7 +114,7 @@ def _cut_off(profile: Profile, number: int, tier: Tier) -> Iterator[Remark]:
                 )  # fmt: skip
             elif clause.key == f"{stem}_up_to" and clause.value > limit and setting.key in profile.written:
                 yield Remark.note(
-                    clause.line, path, f"the top of `{tier.name}` is refused: {setting.key} is {shown}",
+                    clause.line, path, f"the largest spends of `{tier.name}` are refused: {setting.key} is {shown}",
                     f"write `{clause.key}: {shown}`, or raise {setting.key}",
                 )  # fmt: skip
 
@@ -127,39 +127,39 @@ def _times(number: int, tier: Tier, known: Known) -> Iterator[Remark]:
     wait, asked = tier.then.wait, tier.then.ask
     if wait is not None and wait.delay_ms >= life_ms:
         yield Remark.error(
-            tier.line, f"{path}.wait.delay", f"`{tier.name}` can never approve: a request lives {life} at most",
+            tier.line, f"{path}.wait.delay", f"`{tier.name}` can never approve: a request expires after {life}",
             f"write a delay below {life}",
         )  # fmt: skip
     elif wait is not None and wait.expires_ms is not None and wait.expires_ms > life_ms:
         yield Remark.note(
-            tier.line, f"{path}.wait.expires", f"decides nothing: a request lives {life} at most",
+            tier.line, f"{path}.wait.expires", f"has no effect: a request expires after {life}",
             "leave it out, or make it shorter",
         )  # fmt: skip
     if asked is not None and asked.within_ms is not None and asked.within_ms > life_ms:
         yield Remark.note(
-            tier.line, f"{path}.ask.within", f"decides nothing: a request lives {life} at most",
+            tier.line, f"{path}.ask.within", f"has no effect: a request expires after {life}",
             "leave it out, or make it shorter",
         )  # fmt: skip
     delay_ms = 0 if wait is None else wait.delay_ms
     if asked is not None and asked.within_ms is not None and asked.within_ms < delay_ms:
         yield Remark.warning(
             tier.line, f"{path}.ask.within",
-            "is shorter than the delay: a yes that comes before it is too old at its end",
+            "is shorter than the delay: an early approval expires before the delay ends",
             f"write `within: {duration(delay_ms * 2)}`, or leave it out",
         )  # fmt: skip
 
 
-def _words(number: int, tier: Tier) -> Iterator[Remark]:
+def _action_remarks(number: int, tier: Tier) -> Iterator[Remark]:
     then, path = tier.then, f"tiers[{number}].then"
     if then.grant and then.ask is None:
         yield Remark.note(
-            tier.line, path, f"`{tier.name}` refuses whatever no grant covers, and asks nobody",
-            "write `{grant: true, ask: {}}` below it as another tier if the owner is to be asked",
+            tier.line, path, f"`{tier.name}` refuses every spend that no grant covers, and asks nobody",
+            "write `then: ask` to ask the owner whenever no grant covers the spend",
         )  # fmt: skip
     if tier.unlocked and not any(clause.key in _AMOUNTS for clause in (*tier.clauses, *tier.limits)):
         yield Remark.warning(
             tier.line, f"tiers[{number}].unlocked",
-            f"`{tier.name}` takes a yes without the passphrase for any amount",
+            f"`{tier.name}` accepts approval without the passphrase for any amount",
             "write `sent_up_to` under its `when`, and another tier for more",
         )  # fmt: skip
     if then.freeze and not tier.notify:
@@ -170,12 +170,12 @@ def _words(number: int, tier: Tier) -> Iterator[Remark]:
         (count for _, count in then.ask.people.groups), default=0
     ):
         yield Remark.note(
-            tier.line, f"{path}.ask.distinct", "decides nothing: so many of one role are that many people already",
+            tier.line, f"{path}.ask.distinct", "has no effect: `people` already requires that many approvers",
             "raise it, or leave it out",
         )  # fmt: skip
 
 
-def _deny_words(profile: Profile) -> Iterator[Remark]:
+def _deny_remarks(profile: Profile) -> Iterator[Remark]:
     limit = profile.value(AMOUNT_SENT)
     for number, rule in enumerate(profile.deny):
         if rule.freeze and not rule.notify:

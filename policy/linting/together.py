@@ -1,4 +1,4 @@
-"""What is odd in the profiles of one wallet together."""
+"""Lint checks across all profiles of one wallet."""
 
 from __future__ import annotations
 
@@ -14,68 +14,67 @@ from policy.profile.wording import sats
 
 
 def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, ...]:
-    """The remarks on a set, the worst first; their path is `set`, and they have no line."""
+    """Return the remarks on a set of profiles, most severe first. They have the path `set` and no line."""
     remarks = [
         *_signable(found), *_rescue(profiles, found), *_losses(profiles, found), *_outvoted(profiles, found)
     ]  # fmt: skip
-    remarks += [Remark.note(0, "set", note, "look at fewer rules at a time") for note in found.notes]
+    remarks += [Remark.note(0, "set", note, "check fewer rules at a time") for note in found.notes]
     return tuple(sorted(remarks, key=lambda remark: -remark.severity))
 
 
-def _set(severity: Severity, text: str, mend: str) -> Remark:
-    return Remark(severity, 0, "set", text, mend)
+def _set(severity: Severity, text: str, fix: str) -> Remark:
+    return Remark(severity, 0, "set", text, fix)
 
 
-def _signable(found: Survey) -> Iterator[Remark]:
-    paying = [band for band in found.bands if not band.place.own]
+def _signable(survey: Survey) -> Iterator[Remark]:
+    paying = [band for band in survey.bands if not band.place.own]
     if not any(band.asked for band in paying):
-        text = "no quorum can pay anybody anything, whoever says yes"
+        text = "no quorum can make any payment, even with every approval"
         yield _set(
-            Severity.ERROR, text, f"let {found.t} of the nodes have a tier for the same places and amounts"
+            Severity.ERROR, text, f"give {survey.t} nodes a tier for the same destinations and amounts"
         )
         return
     for place in dict.fromkeys(band.place for band in paying if band.place.listed):
-        mine = [band for band in paying if band.place == place]
-        willing = any(answer.need is not None for band in mine for answer in band.answers.values())
-        if willing and not any(band.asked for band in mine):
-            some = sorted(
-                {r for band in mine for r, answer in band.answers.items() if answer.need is not None}
+        bands = [band for band in paying if band.place == place]
+        willing = any(answer.need is not None for band in bands for answer in band.answers.values())
+        if willing and not any(band.asked for band in bands):
+            roles = sorted(
+                {r for band in bands for r, answer in band.answers.items() if answer.need is not None}
             )
             text = (
-                f"{', '.join(some)} would pay {place.name}, and no quorum does: too few of the others know it"
+                f"{', '.join(roles)} would pay {place.name}, but too few other nodes would, so no quorum can"
             )
             yield _set(
-                Severity.WARNING, text, f"put it into the lists of {found.t} nodes, each with a tier for it"
+                Severity.WARNING, text, f"add it to the lists of {survey.t} nodes, each with a tier for it"
             )
 
 
-def _rescue(profiles: Mapping[Role, Profile], found: Survey) -> Iterator[Remark]:
-    named = {role: made.rescue_scripts for role, made in profiles.items() if made.rescue_scripts}
+def _rescue(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark]:
+    named = {role: profile.rescue_scripts for role, profile in profiles.items() if profile.rescue_scripts}
     if len(set(named.values())) > 1:
         yield _set(
-            Severity.WARNING, f"{', '.join(sorted(named))} do not name the same places under `rescue`",
+            Severity.WARNING, f"{', '.join(sorted(named))} have different destinations under `rescue`",
             "a rescue needs the same address at all nodes that sign it",
         )  # fmt: skip
     sure = len(named) == len(profiles) and bool(frozenset.intersection(*named.values()))
-    if found.rescue.gap and not sure:
+    if survey.rescue.gap and not sure:
         yield _set(
-            Severity.WARNING, f"there is no rescue path: {found.rescue.gap}",
-            f"give every {found.t} of the nodes a tier for one listed place without a limit, such as "
-            "`{ask: ..., wait: ...}`",
+            Severity.WARNING, f"there is no rescue path: {survey.rescue.gap}",
+            f"give every node a tier without a limit for one listed destination, so that any {survey.t} can sign, " "such as `{ask: ..., wait: ...}`",
         )  # fmt: skip
-    for kept in found.kept:
+    for kept in survey.kept:
         if not any(most != 0 for name, most in kept.places if name != "the wallet itself"):
             text = f"without {' and '.join(kept.lost)} nobody can be paid anything"
-            yield _set(Severity.WARNING, text, "let the other nodes have tiers in common")
+            yield _set(Severity.WARNING, text, "give the other nodes tiers that match the same spends")
 
 
-def _losses(profiles: Mapping[Role, Profile], found: Survey) -> Iterator[Remark]:
-    thief = found.worst(place="a stranger")
+def _losses(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark]:
+    thief = survey.worst(place="a stranger")
     if thief is not None and thief.sats != 0:
         text = (
             f"with {_who(thief)} stolen, {_most(thief)} can leave in {DAY} to an address that nobody listed"
         )
-        yield _set(Severity.WARNING, text, "let automatic tiers pay lists only, or ask for more")
+        yield _set(Severity.WARNING, text, "restrict automatic tiers to lists, or require approvals")
     stated = {
         (str(rule.window), rule.sum_sats)
         for profile in profiles.values()
@@ -84,35 +83,35 @@ def _losses(profiles: Mapping[Role, Profile], found: Survey) -> Iterator[Remark]
         if rule.sum_sats is not None and rule.per is None
     }
     for window in sorted({window for window, _ in stated}):
-        worst = found.worst(window)
+        worst = survey.worst(window)
         limit = max(sum_sats for name, sum_sats in stated if name == window)
         if worst is not None and (worst.sats is None or worst.sats > limit):
             text = (
-                f"with {_who(worst)} stolen, {_most(worst)} can leave in {window} without a yes, and the largest "
-                f"limit for that in any profile is {sats(limit)}"
+                f"with {_who(worst)} stolen, {_most(worst)} can leave in {window} without approval, but the "
+                f"largest limit in any profile is {sats(limit)}"
             )
             yield _set(
-                Severity.WARNING, text, f"give every node that approves by itself a limit per {window}"
+                Severity.WARNING, text, f"give every node that approves automatically a limit per {window}"
             )
 
 
-def _outvoted(profiles: Mapping[Role, Profile], found: Survey) -> Iterator[Remark]:
-    """What some demand of every spend binds nobody where others, who do not demand it, can sign without them."""
+def _outvoted(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark]:
+    """Yield a warning for each requirement that a quorum can bypass by leaving out the nodes that have it."""
     demands = {
         "a signed intent": {
-            r for r, p in profiles.items() if any(one.intents is not None for one in layers(p))
+            r for r, p in profiles.items() if any(layer.intents is not None for layer in layers(p))
         },
         "that some coins stay frozen": {
-            r for r, p in profiles.items() if any(one.frozen_coins != CoinSet() for one in layers(p))
+            r for r, p in profiles.items() if any(layer.frozen_coins != CoinSet() for layer in layers(p))
         },
     }
     for what, demanding in demands.items():
-        free = [quorum for band in found.bands for quorum in band.asked if demanding.isdisjoint(quorum)]
+        free = [quorum for band in survey.bands for quorum in band.asked if demanding.isdisjoint(quorum)]
         if demanding and free:
             only = f"only {', '.join(sorted(demanding))} demand{'s' if len(demanding) == 1 else ''} {what}"
-            text = f"{only}, and {' and '.join(sorted(free[0]))} can sign without"
+            text = f"{only}, but {' and '.join(sorted(free[0]))} can sign without that"
             yield _set(
-                Severity.WARNING, text, "let every quorum hold a node that demands it, as by a common base"
+                Severity.WARNING, text, "require it at one node of every quorum, such as by a common base"
             )
 
 

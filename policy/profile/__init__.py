@@ -1,1 +1,1 @@
-"""The typed profile, and the values it is made of."""
+"""The typed profile and its value types."""

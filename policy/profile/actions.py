@@ -1,4 +1,4 @@
-"""What a rule leads to: the words after `then:`, `quorum:` and `notify:`, typed."""
+"""Typed forms of a rule's `then:` and `quorum:`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from policy.quorum import Conditions
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """Whose yes a spend needs: the owner's, so many people of each role, so many different people in all.
+    """The approvals that a spend needs: the owner's, a number per role, and a number of distinct approvers.
 
-    `within_ms` is how long a yes counts; None as long as the request is open. `match` demands that the owner's yes
-    comes with the number that the asking device shows.
+    `within_ms` is how long an approval stays valid; None means as long as the request is open. If `match` is
+    True, the owner must also enter the number shown on the requesting device.
     """
 
     owner: bool = True
@@ -23,16 +23,16 @@ class Ask:
     match: bool = False
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (int(self.owner), self.people.plain(), self.distinct, self.within_ms, int(self.match))
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """A delay: the spend waits so long, may be cancelled by people of these roles, and is over after `expires_ms`.
+    """A delay before signing, during which approvers with a role in `cancel` can cancel the spend.
 
-    All checks run again at the end. Both times count from when this node first let it wait; None never expires
-    by itself, only with its request.
+    All checks run again when the delay ends. `delay_ms` and `expires_ms` count from when this node first
+    delayed the spend. If `expires_ms` is None, the spend expires only with its request.
     """
 
     delay_ms: int
@@ -40,15 +40,16 @@ class Wait:
     cancel: tuple[str, ...] = ()
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (self.delay_ms, self.expires_ms, tuple(sorted(self.cancel)))
 
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """What a tier does with a spend that fits: refuse, freeze, or approve once what it demands is there.
+    """A tier's action on a matching spend: refuse, freeze, or approve once its requirements are met.
 
-    `grant` approves only under a grant. Asking and waiting may stand together. None of them: approve at once.
+    `grant` requires a covering grant. `ask` and `wait` can be combined. With no field set, the spend is
+    approved at once.
     """
 
     refuse: bool = False
@@ -59,7 +60,7 @@ class Action:
 
     @property
     def words(self) -> str:
-        """The word that the profile would use."""
+        """The action's keywords, such as "ask and wait"."""
         if self.freeze:
             return "freeze"
         if self.refuse:
@@ -70,7 +71,7 @@ class Action:
         return " and ".join(parts) or "approve"
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (
             int(self.refuse),
             int(self.freeze),
@@ -81,7 +82,7 @@ class Action:
 
 
 def plain_conditions(conditions: Conditions | None) -> Plain:
-    """A tier's demands on the quorum, for the digest."""
+    """Return the canonical form of a tier's quorum requirements, for the profile's digest."""
     if conditions is None:
         return None
     return (

@@ -1,7 +1,7 @@
-"""The golden cases of a profile: spends that its writer described in the file, and what must be said of each.
+"""A profile's test cases: example spends written in the file, each with its expected verdict.
 
-They are data alone: reading them is `policy.reading.cases`' business, and judging them `policy.trying.golden`'s. They
-decide nothing, so they are no part of a profile's digest.
+`policy.reading.cases` parses them and `policy.trying.golden` runs them. They do not affect any judgement, so
+they are not part of the profile's digest.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from policy.verdict import Outcome
 
 @dataclass(frozen=True, slots=True)
 class CaseWallet:
-    """The wallet that a case is about: how many nodes, how many sign, their roles (none: unknown) and this node's."""
+    """A test case's t-of-n wallet. `roles` is empty if the nodes' roles are unknown; `me` is this node's role."""
 
     n: int = 3
     t: int = 2
@@ -24,7 +24,7 @@ class CaseWallet:
 
 @dataclass(frozen=True, slots=True)
 class CasePayment:
-    """One output: its script (b"": this wallet itself), its amount, and the word that the file has for it."""
+    """One output of a test case. `script` is b"" for this wallet; `word` is the recipient as the file names it."""
 
     script: bytes
     amount_sats: int
@@ -33,7 +33,7 @@ class CasePayment:
 
 @dataclass(frozen=True, slots=True)
 class CaseClient:
-    """Who asks: the client, and the person it belongs to with their roles."""
+    """The requesting client, the approver it belongs to, and that approver's roles."""
 
     name: str = "client"
     person: str = ""
@@ -42,9 +42,9 @@ class CaseClient:
 
 @dataclass(frozen=True, slots=True)
 class CaseWord:
-    """What a person or the owner ("" for a name) said: yes or no, how long ago, and whether with the right number.
+    """An approval or rejection in a test case, from an approver or (if `name` is "") from the owner.
 
-    `unlocked` says that the owner's yes came from an unlocked terminal.
+    `matched` is True if it came with the correct number, `unlocked` if it came from an unlocked terminal.
     """
 
     name: str = ""
@@ -57,10 +57,10 @@ class CaseWord:
 
 @dataclass(frozen=True, slots=True)
 class CaseSpent:
-    """A spend that this node signed before: how long ago, what it paid, its fee, who asked.
+    """An earlier spend that this node signed, in a test case.
 
-    `grant` is the place, from 1, of the case's grant that it was signed under; 0 for none. `replaced` says that the
-    case's own spend replaces it: the same coins and payments.
+    `grant` is the 1-based index of the case's grant that covered it, or 0. If `replaced` is True, the case's
+    own spend replaces it, with the same coins and payments.
     """
 
     ago_ms: int
@@ -73,7 +73,7 @@ class CaseSpent:
 
 @dataclass(frozen=True, slots=True)
 class CaseChain:
-    """The chain as the case has it: the balance, the tip, and how deep and how old every coin is."""
+    """A test case's chain state: the balance, the tip, and the depth and age of every coin."""
 
     balance_sats: int = 100_000_000
     tip_height: int = 900_000
@@ -84,7 +84,7 @@ class CaseChain:
 
 @dataclass(frozen=True, slots=True)
 class CaseIntent:
-    """The intent that came with the spend; what is None is as the spend has it."""
+    """The intent sent with a test case's spend. Fields that are None match the spend."""
 
     device: str
     pays: tuple[CasePayment, ...] | None = None
@@ -95,7 +95,7 @@ class CaseIntent:
 
 @dataclass(frozen=True, slots=True)
 class CaseGrant:
-    """A grant in force: to whom, up to how much, how many payments, for how much longer (below zero: it ran out)."""
+    """A grant in a test case. `left_ms` is its remaining validity, negative if it has expired."""
 
     script: bytes
     sum_sats: int
@@ -106,9 +106,10 @@ class CaseGrant:
 
 @dataclass(frozen=True, slots=True)
 class CaseSwap:
-    """How each invoice of a case is swapped: the provider's part of the amount, and for how long coins are locked.
+    """The swap used for each invoice of a test case: the provider's fee and the lockup's timeout.
 
-    `open` is how many other swaps are open; `twice` says that other coins were locked for the same invoice.
+    `open` is the number of other open swaps. `twice` is True if other coins were already locked for the same
+    invoice.
     """
 
     fee_sats: int = 0
@@ -120,7 +121,7 @@ class CaseSwap:
 
 @dataclass(frozen=True, slots=True)
 class CaseSeat:
-    """One signer of the quorum: its role, and the digest of its policy (zeros where the case does not say)."""
+    """One signer in a test case's quorum: its role and its policy digest (zeros if not given)."""
 
     role: str
     policy_digest: bytes = bytes(32)
@@ -128,7 +129,7 @@ class CaseSeat:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One golden case: a spend, what is known and was said of it, and the expected outcome with its tags."""
+    """One test case: a spend, the facts and replies around it, and the expected outcome and tags."""
 
     name: str
     line: int

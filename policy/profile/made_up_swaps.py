@@ -1,4 +1,4 @@
-"""Swaps that exist nowhere, for golden cases and surveys."""
+"""Synthetic swaps for test cases and surveys."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _NEVER_S = 2**36
 
 
 def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0) -> SpendOutput:
-    """An output that pays an invoice of this node. The invoice is regtest's, so that `height` is believed."""
+    """Return an output that pays an invoice of `payee`. The invoice is for regtest, so that `height` is trusted."""
     hashed = tagged_hash("assent/policy/invoice", index.to_bytes(4, "big"))
     expires_s = 0 if how.expired else _NEVER_S
     invoice = Invoice(

@@ -1,7 +1,8 @@
-"""Payees in a file of their own: the profile names them by a digest, and may hold very many.
+"""Large payee lists, which are kept in separate files and referenced from the profile by digest.
 
-A list travels apart from the profile's text. Who has not got it (another node, a person) reads the text all the same:
-there one place that nobody can pay to stands for the whole list, so that a changed list is never taken for the same.
+A list is sent separately from the profile's text. A node or approver that lacks it can still parse the profile:
+an unpayable placeholder script, derived from the digest, replaces the list, so that a changed list never
+compares equal.
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ from curve import tagged_hash
 __all__ = ["MOST_PAYEES", "NO_PAYEES", "PayeeLists", "missing_list", "packed", "payees_digest", "unpacked"]
 
 MOST_PAYEES = 100_000
-"""How many payees the files of one profile may hold together."""
+"""The maximum total number of payees in the files of one profile."""
 
 PayeeLists = tuple[tuple[bytes, bytes], ...]
-"""Lists of payees, each with its digest (32 bytes) and packed."""
+"""Payee lists as (32-byte digest, packed list) pairs."""
 
 NO_PAYEES: PayeeLists = ()
 
@@ -25,29 +26,29 @@ _LONGEST = 255
 
 
 def packed(scripts: Iterable[bytes]) -> bytes:
-    """A list as it is kept and hashed: the scripts in order, each behind its length."""
+    """Serialise a payee list for storage and hashing: sorted scripts, each prefixed with its length."""
     return b"".join([len(script).to_bytes(1, "big") + script for script in sorted(set(scripts))])
 
 
 @lru_cache(maxsize=2)
 def unpacked(data: bytes) -> frozenset[bytes]:
-    """The scripts of a packed list; ValueError for anything that `packed` does not make."""
-    found, at = [], 0
-    while at < len(data):
-        end = at + 1 + data[at]
-        found.append(data[at + 1 : end])
-        at = end
-    scripts = frozenset(found)
-    if len(found) > MOST_PAYEES or packed(scripts) != data:
-        raise ValueError("that is no list of payees")
+    """Return the scripts of a packed list. Raise ValueError unless `data` is a canonical result of `packed`."""
+    parsed, offset = [], 0
+    while offset < len(data):
+        end = offset + 1 + data[offset]
+        parsed.append(data[offset + 1 : end])
+        offset = end
+    scripts = frozenset(parsed)
+    if len(parsed) > MOST_PAYEES or packed(scripts) != data:
+        raise ValueError("malformed payee list")
     return scripts
 
 
 def payees_digest(data: bytes) -> bytes:
-    """By what a profile names a packed list: it does not change with the order of the file, nor with its comments."""
+    """Return the digest of a packed list. It does not depend on the file's order or comments."""
     return tagged_hash("assent/policy/payees", data)
 
 
 def missing_list(digest: bytes) -> bytes:
-    """Stands among the scripts for a list that is not here. No profile can write a script of this length."""
+    """Return the placeholder script for an unavailable list. It is longer than any script that a profile can name."""
     return b"payees" + digest + bytes(_LONGEST * 3)

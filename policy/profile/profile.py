@@ -1,4 +1,4 @@
-"""A profile: what one node's owner wants, typed and checked; nothing of the file's shape is left but line numbers."""
+"""The typed, validated policy of one node. Only line numbers remain of the file's layout."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from taproot import Network
 T = TypeVar("T")
 
 SCHEMA = 1
-"""The version of the language; a profile states it."""
+"""The version of the policy language, which every profile must declare."""
 
 DEFAULT_COOLDOWN_MS = 24 * 3_600_000
-"""How long a loosening waits where the profile in force says nothing of it."""
+"""The delay before a looser policy applies, if the active profile sets none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Written(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class Clause:
-    """One condition of a `when:`, an `unless:` or a tier's `limits:`: its registered key, its value, its line."""
+    """One condition under `when:`, `unless:` or a tier's `limits:`, with its registered key, value and line."""
 
     key: str
     value: Value
@@ -44,7 +44,7 @@ class Clause:
 
 @dataclass(frozen=True, slots=True)
 class Deny:
-    """A rule that refuses what all of `clauses` hold for, unless all of `unless` hold (and there are any)."""
+    """A rule that refuses a spend if all `clauses` hold. A non-empty `unless` whose clauses all hold exempts it."""
 
     name: str
     clauses: tuple[Clause, ...]
@@ -56,10 +56,10 @@ class Deny:
 
 @dataclass(frozen=True, slots=True)
 class Tier:
-    """A rule for the spends that fit all of its clauses; of the tiers, the first that fits decides.
+    """A rule for the spends that match all its `clauses`. The first matching tier decides.
 
-    One that fits, all of whose `unless` hold (and there are any), does not fit after all. `unlocked` lets the owner's
-    yes come from an unlocked terminal.
+    A tier does not match if it has `unless` clauses and all of them hold. `unlocked` lets the owner approve
+    from an unlocked terminal.
     """
 
     name: str
@@ -75,7 +75,7 @@ class Tier:
 
 @dataclass(frozen=True, slots=True)
 class IntentRule:
-    """Every spend must match one signed intent, made by one of these client devices (any, when none is named)."""
+    """The requirement that every spend matches an intent signed by one of `devices` (any client, if empty)."""
 
     devices: frozenset[str]
     line: int = 0
@@ -83,10 +83,10 @@ class IntentRule:
 
 @dataclass(frozen=True, slots=True)
 class ChangeRule:
-    """Who must agree before a looser profile takes this one's place, and how long it waits.
+    """The approvals and the delay needed to replace this profile with a looser one.
 
-    The owners of the nodes with these roles, and so many people of each role. Those who must agree may cancel, and so
-    may people of the roles of `cancel` and the node's own owner.
+    The owners of the nodes with the roles in `nodes` must approve, and so must `people`. Any of them can cancel
+    the change, as can approvers with a role in `cancel` and this node's owner.
     """
 
     nodes: tuple[str, ...] = ()
@@ -97,17 +97,18 @@ class ChangeRule:
 
 
 DEFAULT_FREEZE_MS = 72 * 3_600_000
-"""How long others may freeze a wallet at a node whose profile says nothing of it."""
+"""The default limit on how long other parties can freeze a wallet at this node."""
 
 DEFAULT_DRILLS = 10
-"""How many drills a day a node takes part in where its profile says nothing of it."""
+"""The default number of drills per day that a node takes part in."""
 
 
 @dataclass(frozen=True, slots=True)
 class RescueRule:
-    """Where everything may go even while the wallet is frozen: these scripts, at this fee at most, and after what.
+    """The destination, maximum fee and approvals of a rescue, which works even while the wallet is frozen.
 
-    `then` always asks the node's owner. The quorum is the wallet's own, so that the remaining nodes can do it.
+    `then` always asks the node's owner. A rescue adds no quorum requirement, so the remaining nodes can sign
+    it.
     """
 
     to: Destinations
@@ -116,19 +117,18 @@ class RescueRule:
     line: int = 0
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (self.to.plain(), self.fee_sats, self.then.plain())
 
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One node's policy. `velocity` is None where the file says `unlimited`; `line` is where each part begins.
+    """One node's policy.
 
-    `leaves` are the recovery leaves by which this node may sign: none, unless they are named. `freeze_ms` is how long
-    others may freeze a wallet here, `drills` in how many drills a day this node takes part; None where it is not said.
-
-    `evil_nodes` is None where the profile leaves it to the rule: 1 where there are three nodes or more. A profile
-    with a `base` can only tighten it: both judge, and the stricter wins.
+    `velocity` is None if the file says `unlimited`. `leaves` names the recovery leaves that this node may sign
+    with (none by default). `freeze_ms` limits freezes by other parties and `drills` the drills per day; both
+    hold None if unset. If `evil_nodes` is None, it defaults to 1 for wallets of three or more nodes. A profile
+    with a `base` can only tighten it: both judge each spend, and the stricter verdict wins.
     """
 
     name: str
@@ -162,32 +162,35 @@ class Profile:
         return hash(self.digest)
 
     def value(self, setting: Setting[T]) -> T | None:
-        """What holds for a setting: as written, or its default; None is no limit.
+        """Return a setting's written value or its default. None means no limit.
 
-        A profile with a base has nothing to say of what it does not write, but for the baseline.
+        A profile with a base gets defaults only for baseline settings; it leaves other unset settings to the
+        base.
         """
-        found = self.written.get(setting.key)
-        if found is not None:
-            return cast("T | None", found.value)
+        entry = self.written.get(setting.key)
+        if entry is not None:
+            return cast("T | None", entry.value)
         if self.base is not None and setting.tighten_only and setting.loosest != setting.default:
-            below = self.base.written.get(setting.key)  # which may be looser than the default
-            return setting.default if below is None else setting.looser(cast("T | None", below.value))
+            inherited = self.base.written.get(setting.key)  # which may be looser than the default
+            return setting.default if inherited is None else setting.looser(cast("T | None", inherited.value))
         return None if self.base is not None and not setting.tighten_only else setting.default
 
     def line(self, setting: Setting[T]) -> int:
-        """Where a setting is written; 0 when the default holds."""
-        found = self.written.get(setting.key)
-        return 0 if found is None else found.line
+        """Return the line that sets `setting`, or 0 if the default applies."""
+        entry = self.written.get(setting.key)
+        return 0 if entry is None else entry.line
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
-        """The recovery leaves that this layer lets spend; None where it leaves that to its base."""
+        """The recovery leaves that this layer allows, or None if it defers to its base."""
         written = self.leaves.value
         return frozenset() if written is None and self.base is None else written
 
     @property
     def rescue_scripts(self) -> frozenset[bytes]:
-        """Where a rescue may go: what every layer that says something of it allows; nowhere unless the base does."""
+        """The scripts that a rescue may pay: those allowed by every layer with a `rescue`. Empty if the base
+        has none.
+        """
         mine = None if self.rescue is None else self.rescue.to.scripts
         if self.base is None:
             return frozenset() if mine is None else mine
@@ -196,13 +199,13 @@ class Profile:
 
     @property
     def has_tripwires(self) -> bool:
-        """Whether some spend sets off an alarm by being asked for: it is denied and its owner told, or it freezes."""
+        """True if merely requesting some spend can raise an alarm: a freeze, or a deny rule that notifies the owner."""
         mine = [rule.freeze or rule.notify for rule in self.deny] + [tier.then.freeze for tier in self.tiers]
         return any(mine) or (self.base is not None and self.base.has_tripwires)
 
     @property
     def others_freeze_ms(self) -> int:
-        """How long others may freeze a wallet at this node: of all layers the longest time holds."""
+        """How long other parties may freeze a wallet at this node: the longest duration in any layer."""
         written = self.freeze_ms.value
         if self.base is None:
             return DEFAULT_FREEZE_MS if written is None else written
@@ -210,7 +213,7 @@ class Profile:
 
     @property
     def drills_a_day(self) -> int:
-        """In how many drills within a day this node takes part: of all layers the smallest number holds."""
+        """The number of drills per day that this node takes part in: the lowest in any layer."""
         written = self.drills.value
         if self.base is None:
             return DEFAULT_DRILLS if written is None else written
@@ -219,25 +222,27 @@ class Profile:
 
     @property
     def listed_scripts(self) -> frozenset[bytes]:
-        """Every script that stands in a list of this profile or of its base."""
-        mine = frozenset().union(*(places.scripts for places in self.lists.values()))
+        """All scripts in the lists of this profile and its base."""
+        mine = frozenset().union(*(destinations.scripts for destinations in self.lists.values()))
         return mine if self.base is None else mine | self.base.listed_scripts
 
     @property
     def payee_files(self) -> frozenset[bytes]:
-        """The digests of all lists of payees that this profile or its base names."""
-        return frozenset[bytes]().union(*(places.files for places in self._destinations))
+        """The digests of all payee files that this profile or its base references."""
+        return frozenset[bytes]().union(*(destinations.files for destinations in self._destinations))
 
     @property
     def missing_payees(self) -> frozenset[bytes]:
-        """Those of them that were not here when it was read: nothing may be judged by it."""
-        return frozenset[bytes]().union(*(places.missing for places in self._destinations))
+        """The digests of payee files that were unavailable at parse time. If there are any, do not judge by
+        this profile.
+        """
+        return frozenset[bytes]().union(*(destinations.missing for destinations in self._destinations))
 
     @property
     def _destinations(self) -> Iterator[Destinations]:
-        """Every set of places that this profile or its base looks at."""
+        """All destination sets used by this profile or its base."""
         yield from self.lists.values()
-        yield from (one.value for one in self._clauses if isinstance(one.value, Destinations))
+        yield from (clause.value for clause in self._clauses if isinstance(clause.value, Destinations))
         if self.rescue is not None:
             yield self.rescue.to
         if self.base is not None:
@@ -245,15 +250,15 @@ class Profile:
 
     @property
     def windows(self) -> Iterator[Window]:
-        """Every stretch of time over which this profile or its base counts earlier spends."""
+        """All velocity windows of this profile and its base."""
         counted = (clause.value for clause in self._clauses)
-        yield from (one.window for one in (*(self.velocity or ()), *counted) if isinstance(one, Velocity))
+        yield from (rule.window for rule in (*(self.velocity or ()), *counted) if isinstance(rule, Velocity))
         if self.base is not None:
             yield from self.base.windows
 
     @property
     def _clauses(self) -> list[Clause]:
-        """Every condition of its rules, without its base."""
+        """All conditions of this profile's rules, excluding its base."""
         rules: tuple[Deny | Tier, ...] = (*self.deny, *self.tiers)
         clauses = [clause for rule in rules for clause in (*rule.clauses, *rule.unless)]
         return clauses + [clause for tier in self.tiers for clause in tier.limits]
@@ -265,9 +270,10 @@ class Profile:
 
 
 def canonical(profile: Profile) -> bytes:
-    """The profile's meaning as bytes: no comments, spaces, lines or list names; defaults written out; denies sorted.
+    """Serialise the profile's meaning, for its digest.
 
-    Two profiles with the same bytes judge alike under the same version of the language.
+    Comments, layout, line numbers and list names are dropped, defaults are expanded and deny rules are sorted.
+    Profiles with equal bytes judge identically under the same language version.
     """
     files = frozenset[bytes]().union(*(places.files for places in profile.lists.values()))
     return encode(
@@ -293,7 +299,8 @@ def canonical(profile: Profile) -> bytes:
             profile.freeze_ms.value if profile.base is not None else profile.others_freeze_ms,
             profile.drills.value if profile.base is not None else profile.drills_a_day,
             None if profile.base is None else canonical(profile.base),
-            # Last, and only where there are any: older programs name all other profiles alike.
+            # Appended only if present, so that profiles without them keep the digest that older releases
+            # compute.
             *((tuple(sorted(files)),) if files else ()),
             *(() if profile.swaps is None else (profile.swaps.plain(),)),
         )
@@ -309,7 +316,7 @@ def _deny(rule: Deny) -> Plain:
 
 
 def _tier(tier: Tier) -> Plain:
-    said: tuple[Plain, ...] = (1,) if tier.unlocked else ()  # older programs name all other profiles alike
+    extra: tuple[Plain, ...] = (1,) if tier.unlocked else ()  # omitted if unset, to keep older digests
     return (
         tier.name,
         _clauses(tier.clauses),
@@ -318,7 +325,7 @@ def _tier(tier: Tier) -> Plain:
         tier.then.plain(),
         plain_conditions(tier.quorum),
         int(tier.notify),
-        *said,
+        *extra,
     )
 
 

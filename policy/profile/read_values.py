@@ -1,4 +1,4 @@
-"""How the values of conditions are read: destinations, coins, names, hours, people, and numbers with their units."""
+"""Parsers for condition values: destinations, coins, names, hours, approvers and quantities."""
 
 from __future__ import annotations
 
@@ -26,51 +26,51 @@ from policy.profile.wording import shown
 from taproot import Network, OutPoint, WalletPath, address_in
 
 AddressToScript = Callable[[str, Network], bytes]
-"""Decodes an address of one network to its script; raises ValueError for anything else."""
+"""A function that decodes an address of the given network to its script, or raises ValueError."""
 
 FROZEN = "frozen"
-"""The list of coins that must not be spent."""
+"""The name of the list of coins that must not be spent."""
 
 ScriptsOf = Callable[[str, int, int, Network], tuple[bytes, ...]]
-"""The output scripts of a descriptor from one index to another, both included; ValueError if it cannot be read."""
+"""A function that derives a descriptor's scripts for an inclusive index range, or raises ValueError."""
 
 RESERVED = frozenset({"own", "anyone", "unlimited", FROZEN})
-"""What no list of destinations may be called."""
+"""Names that a destination list cannot have."""
 
 NAME = re.compile(r"[a-z][a-z0-9_-]{0,31}")
 WHO = re.compile(r"[a-z0-9][a-z0-9-]{0,30}")
 MAX_RANGE = 1_000
 MAX_DESCRIPTORS = 8
-"""How many descriptors one file may hold: each costs a tenth of a second, and a file may come from a stranger."""
+"""The maximum number of descriptors in one file. Each takes about 0.1 s to derive, and files may be untrusted."""
 PAYEE_FILE = re.compile(r"file:([0-9A-Za-z][0-9A-Za-z._-]{0,63})(?:#([0-9a-f]{64}))?")
-"""A list of payees in a file beside the profile, and what names its content."""
+"""A reference to a payee file next to the profile, with the optional digest of its content."""
 _SCRIPT = re.compile(r"script:((?:[0-9a-f]{2}){1,520})")
 _OUTPOINT = re.compile(r"([0-9a-f]{64}):([0-9]{1,9})")
 _PATH = re.compile(r"own/([01])/([0-9]{1,9})")
 _HOURS = re.compile(r"([01][0-9]|2[0-3]):([0-5][0-9])-([01][0-9]|2[0-3]):([0-5][0-9])|00:00-24:00")
 
 
-def _not_here(digest: bytes) -> frozenset[bytes]:
+def _missing_payees(digest: bytes) -> frozenset[bytes]:
     return frozenset({missing_list(digest)})
 
 
 @dataclass(frozen=True, slots=True)
 class Readers:
-    """What only the edge can read for a profile; each raises ValueError, saying why, for what it cannot read.
+    """Decoders that the caller supplies to the profile parser. Each raises ValueError for invalid input.
 
-    `descriptor(text, first, last, network)` gives the output scripts of a descriptor's indexes, both included, and
-    `payees(digest)` those of a list in a file of its own.
+    `descriptor(text, first, last, network)` returns a descriptor's scripts for an inclusive index range.
+    `payees(digest)` returns the scripts of a payee file.
     """
 
     address: AddressToScript
     zone: Callable[[str], Zone]
     descriptor: ScriptsOf
-    payees: Callable[[bytes], frozenset[bytes]] = _not_here
+    payees: Callable[[bytes], frozenset[bytes]] = _missing_payees
 
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What stands above a rule in its file and is needed to read it."""
+    """The file-level definitions needed to parse a rule."""
 
     network: Network
     readers: Readers
@@ -83,7 +83,7 @@ class Context:
 
 
 def read_unit(unit: Unit[int]) -> Callable[[Node, Context], Value]:
-    """A reader of numbers of one unit."""
+    """Return a parser for quantities of `unit`."""
 
     def read(node: Node, _context: Context) -> Value:
         return unit.read(node)
@@ -92,15 +92,15 @@ def read_unit(unit: Unit[int]) -> Callable[[Node, Context], Value]:
 
 
 def read_bool(node: Node) -> bool:
-    """`true` or `false`."""
+    """Parse `true` or `false`."""
     if not isinstance(node, Scalar) or not isinstance(node.value, bool):
         raise ProfileError(node.line, node.path, f"is {kind_of(node)}; write true or false")
     return node.value
 
 
 def read_name(node: Node) -> str:
-    """The name of a profile, rule or list."""
-    hint = "use small letters, digits, - and _, beginning with a letter, at most 32"
+    """Parse the name of a profile, rule or list."""
+    hint = "use up to 32 lower-case letters, digits, - and _, starting with a letter"
     name = need_text(node, hint)
     if not NAME.fullmatch(name):
         raise ProfileError(node.line, node.path, f"`{shown(name, 40)}` is not a name; {hint}")
@@ -108,13 +108,13 @@ def read_name(node: Node) -> str:
 
 
 def one_or_more(node: Node, hint: str) -> tuple[Node, ...]:
-    """The items of a list, or the one that stands there alone."""
+    """Return the items of a list, or a single value as a tuple of one."""
     return need_items(node, hint) if isinstance(node, Sequence) else (node,)
 
 
 def read_who(node: Node) -> str:
-    """The name or role of a client, a person or a node, as the roster writes it."""
-    hint = "write a name or role of the roster: small letters, digits and -"
+    """Parse the roster name or role of a client, an approver or a node."""
+    hint = "write a name or role from the roster: lower-case letters, digits and -"
     name = need_text(node, hint)
     if not WHO.fullmatch(name):
         raise ProfileError(node.line, node.path, f"`{shown(name, 40)}` is not a name; {hint}")
@@ -122,12 +122,12 @@ def read_who(node: Node) -> str:
 
 
 def read_whos(node: Node, _context: Context | None = None) -> Words:
-    """One name or role of the roster, or a list of them."""
+    """Parse one roster name or role, or a list of them."""
     return Words(frozenset(read_who(item) for item in one_or_more(node, "write at least one name")))
 
 
 def read_leaves(node: Node, _context: Context | None = None) -> Words:
-    """One recovery leaf of a wallet by its name, or a list of them, or `none`."""
+    """Parse the name of a recovery leaf, a list of names, or `none`."""
     if isinstance(node, Scalar) and node.value == "none":
         return Words(frozenset())
     return Words(
@@ -136,43 +136,43 @@ def read_leaves(node: Node, _context: Context | None = None) -> Words:
 
 
 def read_words(known: Iterable[str], what: str) -> Callable[[Node, Context], Value]:
-    """A reader of one or more words out of a fixed set."""
+    """Return a parser for one or more keywords from `known`. `what` names their kind in errors."""
     words = tuple(known)
 
     def read(node: Node, _context: Context) -> Value:
-        found = set()
+        chosen = set()
         for item in one_or_more(node, f"write at least one {what}"):
             word = need_text(item, f"write {what}s out of {', '.join(words)}")
             if word not in words:
                 raise ProfileError(
                     item.line, item.path, f"`{shown(word, 40)}` is not a {what}{nearest(word, words)}"
                 )
-            found.add(word)
-        return Words(frozenset(found))
+            chosen.add(word)
+        return Words(frozenset(chosen))
 
     return read
 
 
 def read_hours(node: Node, context: Context) -> Value:
-    """Hours of the day such as `09:00-17:00`; past midnight where the end is not after the start."""
+    """Parse a time range such as `09:00-17:00`. The range wraps past midnight if it ends before it starts."""
     hint = "write hours such as `09:00-17:00`"
     text = need_text(node, hint)
-    found = _HOURS.fullmatch(text)
-    if found is None:
-        raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` are not hours; {hint}")
+    match = _HOURS.fullmatch(text)
+    if match is None:
+        raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a time range; {hint}")
     need_zone(node, context)
-    if found[1] is None:
+    if match[1] is None:
         return Hours(0, 24 * 60)
-    start, end = int(found[1]) * 60 + int(found[2]), int(found[3]) * 60 + int(found[4])
+    start, end = int(match[1]) * 60 + int(match[2]), int(match[3]) * 60 + int(match[4])
     if start == end:
         raise ProfileError(
-            node.line, node.path, "begins and ends at once; for the whole day write 00:00-24:00"
+            node.line, node.path, "starts and ends at the same time; for the whole day write 00:00-24:00"
         )
     return Hours(start, end)
 
 
 def need_zone(node: Node, context: Context) -> Zone:
-    """The profile's time zone, which days and hours mean nothing without."""
+    """Return the profile's time zone, or raise ProfileError at `node` if it has none."""
     if context.zone is None:
         raise ProfileError(
             node.line,
@@ -183,14 +183,14 @@ def need_zone(node: Node, context: Context) -> Zone:
 
 
 def read_people(node: Node, _context: Context | None = None) -> People:
-    """How many people of each role: `{treasurer: 2, security: 1}`."""
+    """Parse the number of approvers per role, such as `{treasurer: 2, security: 1}`."""
     hint = "write roles with counts, such as `{treasurer: 2}`"
     if not isinstance(node, Group) or not node.entries:
         raise ProfileError(node.line, node.path, f"is {kind_of(node)}; {hint}")
     for entry in node.entries:
         if not WHO.fullmatch(entry.key):
             raise ProfileError(
-                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a role of the roster; " + hint
+                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint + hint
             )
     return People(tuple(sorted((entry.key, COUNT.read(entry.node)) for entry in node.entries)))
 
@@ -199,7 +199,7 @@ def read_people(node: Node, _context: Context | None = None) -> People:
 
 
 def read_destinations(node: Node, context: Context) -> Destinations:
-    """One destination or a list of them: `own`, `anyone`, `memo`, a list's name, an address, a script, a descriptor."""
+    """Parse one destination or a list: `own`, `anyone`, `memo`, a list name, an address, a script or a descriptor."""
     items = one_or_more(node, "write at least one destination")
     return union(
         Destinations(frozenset(), anyone=True, words=("anyone",))
@@ -210,27 +210,27 @@ def read_destinations(node: Node, context: Context) -> Destinations:
 
 
 def union(found: Iterable[Destinations]) -> Destinations:
-    """All of these places."""
-    places = tuple(found)
-    files = frozenset[bytes]().union(*(d.files for d in places))
+    """Return the union of several destination sets."""
+    sets = tuple(found)
+    files = frozenset[bytes]().union(*(d.files for d in sets))
     return Destinations(
-        _together([d.scripts for d in places]),
-        any(d.own for d in places),
-        any(d.anyone for d in places),
-        tuple(dict.fromkeys(word for d in places for word in d.words)),
+        _union_scripts([d.scripts for d in sets]),
+        any(d.own for d in sets),
+        any(d.anyone for d in sets),
+        tuple(dict.fromkeys(word for d in sets for word in d.words)),
         files,
-        _together([d.written if d.files else d.scripts for d in places]) if files else frozenset(),
+        _union_scripts([d.written if d.files else d.scripts for d in sets]) if files else frozenset(),
     )
 
 
-def _together(sets: list[frozenset[bytes]]) -> frozenset[bytes]:
-    """All of them; of one alone no copy is made, which may be large."""
-    filled = [one for one in sets if one]
-    return filled[0] if len(filled) == 1 else frozenset().union(*filled)
+def _union_scripts(sets: list[frozenset[bytes]]) -> frozenset[bytes]:
+    """Return the union of `sets`. A single non-empty set is returned without copying, as it may be large."""
+    non_empty = [scripts for scripts in sets if scripts]
+    return non_empty[0] if len(non_empty) == 1 else frozenset().union(*non_empty)
 
 
 def read_destination(item: Node, context: Context) -> Destinations:
-    """One destination, which is not `anyone`."""
+    """Parse a single destination other than `anyone`."""
     if isinstance(item, Group):
         return _descriptor(item, context)
     network, lists = context.network, context.lists
@@ -265,7 +265,7 @@ def read_destination(item: Node, context: Context) -> Destinations:
 
 
 def _payees(item: Node, file: str, digest: str | None, context: Context) -> Destinations:
-    """`file:NAME#DIGEST`: the payees in a file of their own, which the digest names."""
+    """Parse `file:NAME#DIGEST`, a reference to a payee file."""
     if digest is None:
         raise ProfileError(
             item.line, item.path, f"names {file} without its digest; `assent policy set` adds it"
@@ -275,7 +275,7 @@ def _payees(item: Node, file: str, digest: str | None, context: Context) -> Dest
 
 
 def _descriptor(item: Node, context: Context) -> Destinations:
-    """`{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: the addresses of these indexes."""
+    """Parse `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}` into the scripts of that range."""
     fields = Fields(item, ("descriptor", "first", "last"))
     node = fields.need("descriptor", "write a descriptor with its checksum")
     text = need_text(node, "write a descriptor with its checksum")
@@ -283,13 +283,13 @@ def _descriptor(item: Node, context: Context) -> Destinations:
     last = _index(fields.need("last", "write the last index, such as `last: 99`"))
     if not first <= last < first + MAX_RANGE:
         raise ProfileError(
-            item.line, item.path, f"a range goes from `first` to `last`, at most {MAX_RANGE:_} indexes"
+            item.line, item.path, f"invalid range; `first` to `last` must cover 1 to {MAX_RANGE:_} indexes"
         )
     try:
         scripts = context.readers.descriptor(text, first, last, context.network)
     except ValueError as wrong:
         raise ProfileError(
-            node.line, node.path, f"is not a descriptor that can be read ({shown(str(wrong), 120)}); check it"
+            node.line, node.path, f"is not a valid descriptor ({shown(str(error), 120)}); check it"
         ) from None
     return Destinations(frozenset(scripts), words=(f"{shown(text, 24)} {first}-{last}",))
 
@@ -307,12 +307,12 @@ def _index(node: Node) -> int:
 
 
 def read_coins(node: Node, context: Context) -> CoinSet:
-    """One coin or a list of them: a list's name, `TXID:INDEX`, or `own/BRANCH/INDEX` for all on one address."""
-    found = [_coin(item, context) for item in one_or_more(node, "write at least one coin")]
+    """Parse one coin or a list: a list name, `TXID:INDEX`, or `own/BRANCH/INDEX` for all coins on an address."""
+    coin_sets = [_coin(item, context) for item in one_or_more(node, "write at least one coin")]
     return CoinSet(
-        frozenset().union(*(coins.outpoints for coins in found)),
-        frozenset().union(*(coins.paths for coins in found)),
-        tuple(dict.fromkeys(word for coins in found for word in coins.words)),
+        frozenset().union(*(coins.outpoints for coins in coin_sets)),
+        frozenset().union(*(coins.paths for coins in coin_sets)),
+        tuple(dict.fromkeys(word for coins in coin_sets for word in coins.words)),
     )
 
 
@@ -328,5 +328,5 @@ def _coin(item: Node, context: Context) -> CoinSet:
     if path is not None and int(path[2]) < 2**31:
         return CoinSet(paths=frozenset({WalletPath(int(path[1]), int(path[2]))}), words=(shown(word),))
     raise ProfileError(
-        item.line, item.path, f"`{shown(word)}` is no coin; {hint}{nearest(word, context.coins)}"
+        item.line, item.path, f"`{shown(word)}` is not a coin; {hint}{nearest(word, context.coins)}"
     )

@@ -1,4 +1,4 @@
-"""Every single-valued setting of a profile: its key, unit, default, and which way is stricter."""
+"""The single-valued settings of a profile, each with its key, unit, default and stricter direction."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class Stricter(Enum):
-    """Whether a lower or a higher value approves less."""
+    """The direction in which a setting's value approves fewer spends."""
 
     LOWER = "lower"
     HIGHER = "higher"
@@ -20,10 +20,10 @@ class Stricter(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Setting(Generic[T]):
-    """One setting. A default of None means no limit of this kind.
+    """One setting. A default of None means no limit.
 
-    `required`: the profile must write a value, or spell `unlimited`. `tighten_only`: the built-in default is the
-    loosest value there is, or `loosest` where that is set. `unlimited`: the word may be written.
+    If `required`, the profile must give a value or `unlimited`. If `tighten_only`, no value may be looser than
+    `loosest`, or than the default where that is unset. `unlimited` allows that keyword as a value.
     """
 
     key: str
@@ -38,23 +38,23 @@ class Setting(Generic[T]):
 
     @property
     def group(self) -> str:
-        """The mapping it stands in, such as `limits.fee`."""
+        """The path of the mapping that contains the setting, such as `limits.fee`."""
         return self.key.rpartition(".")[0]
 
     @property
     def name(self) -> str:
-        """Its key within that mapping, such as `max_rate`."""
+        """The setting's key within its group, such as `max_rate`."""
         return self.key.rpartition(".")[2]
 
     def looser(self, value: T | None) -> T | None:
-        """The looser one of a value and the default."""
+        """Return the looser of `value` and the default."""
         if value is None or self.default is None:
             return None
         pick = max if self.stricter is Stricter.LOWER else min
         return cast("T", pick(cast("int", value), cast("int", self.default)))
 
     def show(self, value: T | None) -> str:
-        """A value as a profile writes it."""
+        """Format a value in profile syntax."""
         return "no limit" if value is None else self.unit.show(value)
 
 
@@ -71,17 +71,21 @@ def _baseline(
     )
 
 
-MAX_INPUTS = _baseline("max_inputs", COUNT, 250, Stricter.LOWER, "the most coins one spend may use", 1_700)
-MAX_OUTPUTS = _baseline(
-    "max_outputs", COUNT, 250, Stricter.LOWER, "the most outputs one spend may have", 3_200
+MAX_INPUTS = _baseline("max_inputs", COUNT, 250, Stricter.LOWER, "the maximum number of inputs", 1_700)
+MAX_OUTPUTS = _baseline("max_outputs", COUNT, 250, Stricter.LOWER, "the maximum number of outputs", 3_200)
+MAX_VSIZE = _baseline(
+    "max_vsize", VSIZE, 100_000, Stricter.LOWER, "the maximum size of the signed transaction"
 )
-MAX_VSIZE = _baseline("max_vsize", VSIZE, 100_000, Stricter.LOWER, "the largest signed transaction")
 MAX_VERSION = _baseline("max_version", COUNT, 3, Stricter.LOWER, "the highest transaction version")
 MAX_LOCKTIME_HEIGHT = _baseline(
-    "max_locktime_height", COUNT, 499_999_999, Stricter.LOWER, "the highest block a spend may be locked until"
+    "max_locktime_height",
+    COUNT,
+    499_999_999,
+    Stricter.LOWER,
+    "the highest block height allowed as a locktime",
 )
 MIN_OUTPUT = _baseline(
-    "min_output", SATS, None, Stricter.HIGHER, "the smallest output, where that is more than the dust limit"
+    "min_output", SATS, None, Stricter.HIGHER, "the minimum output amount, if above the dust limit"
 )
 
 FEE_MAX = Setting(
@@ -97,7 +101,7 @@ FEE_MAX_SHARE = Setting(
     SHARE,
     1_000,
     Stricter.LOWER,
-    "the highest fee as a share of what others receive (of what comes back, when others receive nothing)",
+    "the highest fee as a share of the amount sent (of the amount returned, for a self-transfer)",
     unlimited=True,
 )
 
@@ -106,7 +110,7 @@ AMOUNT_SENT = Setting(
     SATS,
     None,
     Stricter.LOWER,
-    "the most that others may receive by one spend",
+    "the total that one spend may send to others",
     required=True,
     unlimited=True,
 )
@@ -115,24 +119,22 @@ AMOUNT_TOTAL = Setting(
     SATS,
     None,
     Stricter.LOWER,
-    "the most that may leave the wallet by one spend, fee included",
+    "the total that one spend may take from the wallet, fee included",
     unlimited=True,
 )
 AMOUNT_OUTPUT = Setting(
-    "limits.amount.output", SATS, None, Stricter.LOWER, "the most that any single output to others may carry"
+    "limits.amount.output", SATS, None, Stricter.LOWER, "the amount of any single output to others"
 )
 AMOUNT_SHARE = Setting(
     "limits.amount.share",
     SHARE,
     None,
     Stricter.LOWER,
-    "the most that may leave by one spend, as a share of the wallet's balance",
+    "the share of the wallet's balance that one spend may take",
 )
-AMOUNT_KEEP = Setting(
-    "limits.amount.keep", SATS, None, Stricter.HIGHER, "what must be left in the wallet after a spend"
-)
+AMOUNT_KEEP = Setting("limits.amount.keep", SATS, None, Stricter.HIGHER, "the minimum balance after a spend")
 MIN_BLOCKS = Setting(
-    "limits.pace.min_blocks", COUNT, None, Stricter.HIGHER, "how many blocks lie between two spends at least"
+    "limits.pace.min_blocks", COUNT, None, Stricter.HIGHER, "the minimum number of blocks between two spends"
 )
 
 SETTINGS: tuple[Setting[int], ...] = (
@@ -154,4 +156,4 @@ SETTINGS: tuple[Setting[int], ...] = (
     AMOUNT_KEEP,
     MIN_BLOCKS,
 )
-"""In the order of the reference page."""
+"""All settings, in the order of the reference page."""

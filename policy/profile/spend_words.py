@@ -1,4 +1,4 @@
-"""What a spend does, and what of it a person would overlook: a lock, an earlier spend that it replaces, an odd fee."""
+"""Text that describes a spend, with warnings about timelocks, replaced spends and unusual fees."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from taproot import Locks, Network, Spend
 from taproot.spend import Swap, Unproven
 
 HIGH_RATE, LOW_RATE = 500_000, 100
-"""Millisats per vB: what the network has hardly ever asked for, and below which it passes nothing on."""
+"""Fee rates in msat/vB: one that the network has hardly ever required, and the lowest that it relays."""
 
 HIGH_SHARE, HIGH_FEE_SATS = 10, 10_000
-"""A fee of so many percent of what is sent is odd, where it is more than small change."""
+"""A fee is unusually high if it exceeds both this percentage of the amount sent and this many sats."""
 
 _HALVING = 840_000, 1_713_571_767
-"""A block of the main chain and its time; ten minutes lie between two, more or less."""
+"""The height and Unix time of a mainnet block, used to estimate dates at ten minutes per block."""
 
 
 @dataclass(frozen=True, slots=True)
 class Earlier:
-    """A spend of the same coins that came before; `txid` is as explorers show it, "" where it is not known."""
+    """An earlier spend of the same coins. `txid` is in display byte order, or "" if unknown."""
 
     leaving_sats: int
     fee_sats: int
@@ -30,7 +30,7 @@ class Earlier:
 
     @classmethod
     def of(cls, spend: Spend) -> Earlier:
-        """What is told of a spend once another is to replace it."""
+        """Summarise a spend that is about to be replaced."""
         return cls(spend.sent_sats + spend.fee_sats, spend.fee_sats, spend.txid_hex)
 
     def __str__(self) -> str:
@@ -42,7 +42,7 @@ class Earlier:
 
 
 def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
-    """What a spend does, a line each: payments, what comes back, the fee, what leaves in all, and what is unusual."""
+    """Return lines that describe a spend: payments, change, fee, total, and any warnings."""
     lines = [refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None]
     for output in spend.outputs_to_others:
         lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
@@ -63,7 +63,7 @@ def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
 
 
 def swap_lines(locked_sats: int, swap: Swap | None, unproven: Unproven | None) -> list[str]:
-    """What stands below an output that is a swap, or claims to be one."""
+    """Return the detail lines for an output that is a swap or claims to be one."""
     if swap is None:
         return [f"  NOT PROVEN to pay an invoice: {shown(unproven.text, 200)}"] if unproven else []
     invoice = swap.invoice
@@ -76,12 +76,12 @@ def swap_lines(locked_sats: int, swap: Swap | None, unproven: Unproven | None) -
 
 
 def refund_line(locked_sats: int, swap: Swap) -> str:
-    """A coin that comes back out of a swap."""
+    """Return the line that describes a refunded swap input."""
     return f"take back {sats(locked_sats)} that were locked for an invoice of node:{swap.invoice.payee.hex()}"
 
 
 def odd_fee(fee_sats: int, sent_sats: int, vsize: int) -> str:
-    """Whether a fee is out of the ordinary: "high", "low" or ""."""
+    """Return "high" or "low" if the fee is unusual, else ""."""
     is_large_part = fee_sats > HIGH_FEE_SATS and 0 < sent_sats * HIGH_SHARE < fee_sats * 100
     if is_large_part or fee_sats * 1_000 > HIGH_RATE * vsize:
         return "high"
@@ -90,7 +90,7 @@ def odd_fee(fee_sats: int, sent_sats: int, vsize: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Unusual:
-    """What a person would overlook of a spend; `fee` is as `odd_fee` says."""
+    """Properties of a spend that an approver could overlook. `fee` is the result of `odd_fee`."""
 
     network: Network
     locks: Locks
@@ -99,13 +99,13 @@ class Unusual:
 
     @classmethod
     def of(cls, spend: Spend, replaces: Sequence[Earlier] = ()) -> Unusual:
-        """What is unusual of a spend that takes the place of these."""
+        """Collect the unusual properties of `spend`, which replaces the spends in `replaces`."""
         fee = odd_fee(spend.fee_sats, spend.sent_sats, spend.signed_vsize)
         locks = Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs])
         return cls(spend.network, locks, fee, replaces)
 
     def lines(self) -> tuple[str, ...]:
-        """In words, a line each; nothing for an ordinary spend."""
+        """Return one warning per line, or nothing for an ordinary spend."""
         fee = {
             "high": "the fee is FAR ABOVE the ordinary: look at it twice",
             "low": "the fee is BELOW what the network passes on: it may never be mined",
@@ -127,7 +127,7 @@ class Unusual:
             yield f"each of its coins is old enough ({remaining(1_000 * locks.coin_s)})"
 
     def facts(self) -> dict[str, object]:
-        """For programs: None or nothing where a thing is ordinary."""
+        """Return the same information as JSON fields, which are None or empty for an ordinary spend."""
         locked = {
             "height": self.locks.height or None,
             "until_ms": 1_000 * self.locks.time_s or None,
@@ -138,7 +138,11 @@ class Unusual:
             "locked": locked if any(locked.values()) else None,
             "unusual_fee": self.fee or None,
             "replaces": [
-                {"txid": one.txid or None, "leaving_sats": one.leaving_sats, "fee_sats": one.fee_sats}
-                for one in self.replaces
+                {
+                    "txid": earlier.txid or None,
+                    "leaving_sats": earlier.leaving_sats,
+                    "fee_sats": earlier.fee_sats,
+                }
+                for earlier in self.replaces
             ],
         }

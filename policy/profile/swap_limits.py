@@ -1,4 +1,4 @@
-"""`limits.swaps`: how dear a swap may be, how long it may hold coins, and how many may be open."""
+"""The `limits.swaps` section: limits on a swap's fee and timeout, and on the number of open swaps."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ BLOCK_MS = 600_000
 
 @dataclass(frozen=True, slots=True)
 class SwapLimits:
-    """All four hold together; `fee_share` is in basis points of the invoice's amount."""
+    """The four swap limits, which all apply. `fee_share` is in basis points of the invoice amount."""
 
     fee_sats: int
     fee_share: int
@@ -22,11 +22,11 @@ class SwapLimits:
 
     @property
     def bounds(self) -> tuple[int, int, int, int]:
-        """Of each, a lower one is stricter."""
+        """The four limits as a tuple. For each, a lower value is stricter."""
         return self.fee_sats, self.fee_share, self.timeout_ms, self.open
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return ("swaps", *self.bounds)
 
     def __str__(self) -> str:

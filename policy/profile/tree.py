@@ -1,6 +1,7 @@
-"""A settings file as a plain tree whose every node knows its line and its path.
+"""A settings file as a tree in which every node has its line and path.
 
-`cluster.settings.files` makes trees from YAML; readers such as `policy.read_profile` turn them into typed values.
+`cluster.settings.files` builds trees from YAML. Parsers such as `policy.read_profile` turn them into typed
+values.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from policy.profile.wording import shown
 
 
 class ProfileError(ValueError):
-    """A file that does not load: the line (from 1), the path in the file, and what is wrong and how to mend it."""
+    """An invalid settings file. Carries the 1-based line, the key path, and a text with the problem and its fix."""
 
     def __init__(self, line: int, path: str, text: str) -> None:
         super().__init__(line, path, text)
@@ -28,7 +29,7 @@ class ProfileError(ValueError):
 
 
 class Scalar(Struct, frozen=True):
-    """One value: a text, a whole number, true or false, or null."""
+    """A single value: a string, an integer, a boolean or null."""
 
     line: int
     path: str
@@ -44,7 +45,7 @@ class Sequence(Struct, frozen=True):
 
 
 class Entry(Struct, frozen=True):
-    """One key of a mapping, the line it stands on, and what it holds."""
+    """One key of a mapping, with its line and value."""
 
     key: str
     line: int
@@ -52,7 +53,7 @@ class Entry(Struct, frozen=True):
 
 
 class Mapping(Struct, frozen=True):
-    """Keys and what they hold, in the order of the file; no key twice."""
+    """A mapping with unique keys, in file order."""
 
     line: int
     path: str
@@ -63,10 +64,10 @@ Node = Scalar | Sequence | Mapping
 
 
 def kind_of(node: Node) -> str:
-    """What a node is, in words."""
+    """Describe a node's type for an error message."""
     match node:
         case Mapping():
-            return "a group of keys"
+            return "a mapping"
         case Sequence():
             return "a list"
         case Scalar(value=bool()):
@@ -76,62 +77,64 @@ def kind_of(node: Node) -> str:
         case Scalar(value=None):
             return "null"
         case _:
-            return "a text"
+            return "a string"
 
 
 def nearest(word: str, known: Iterable[str]) -> str:
-    """A hint such as "; did you mean `fee`?", or the known words when none is near."""
+    """Return an error suffix such as "; did you mean `fee`?", or one that lists `known` if nothing is close."""
     from difflib import get_close_matches
 
     words = sorted(known)
     close = get_close_matches(word[:64], words, n=1)
     if close:
         return f"; did you mean `{close[0]}`?"
-    return f"; known here: {', '.join(words)}" if words else ""
+    return f"; expected one of: {', '.join(words)}" if words else ""
 
 
 class Fields:
-    """The keys of one mapping, taken one by one; `done` refuses whatever nobody asked for."""
+    """Access to a mapping by key. The constructor raises ProfileError for any key not in `known`."""
 
     def __init__(self, node: Node, known: Iterable[str]) -> None:
         if not isinstance(node, Mapping):
             raise ProfileError(
-                node.line, node.path, f"is {kind_of(node)}; write keys here: {', '.join(sorted(known))}"
+                node.line,
+                node.path,
+                f"is {kind_of(node)}; write a mapping with keys from: {', '.join(sorted(known))}",
             )
         self._entries = {entry.key: entry for entry in node.entries}
         self.node = node
         words = tuple(known)
         for entry in node.entries:
             if entry.key not in words:
-                place = f"{node.path}.{shown(entry.key)}" if node.path else shown(entry.key)
-                raise ProfileError(entry.line, place, f"unknown key{nearest(entry.key, words)}")
+                path = f"{node.path}.{shown(entry.key)}" if node.path else shown(entry.key)
+                raise ProfileError(entry.line, path, f"unknown key{nearest(entry.key, words)}")
 
     def get(self, key: str) -> Node | None:
-        """What the key holds, or None when it is not written."""
+        """Return the value of `key`, or None if it is absent."""
         entry = self._entries.get(key)
         return None if entry is None else entry.node
 
     def need(self, key: str, hint: str) -> Node:
-        """What the key holds; ProfileError with the hint when it is not written."""
+        """Return the value of `key`, or raise ProfileError with `hint` if it is absent."""
         node = self.get(key)
         if node is None:
             raise ProfileError(self.node.line, self.path(key), f"is missing; {hint}")
         return node
 
     def path(self, key: str) -> str:
-        """The path of a key of this mapping."""
+        """Return the full path of `key`."""
         return f"{self.node.path}.{key}" if self.node.path else key
 
 
 def need_text(node: Node, hint: str) -> str:
-    """The text a node holds; ProfileError with the hint for anything else."""
+    """Return a node's non-empty string, or raise ProfileError with `hint`."""
     if not isinstance(node, Scalar) or not isinstance(node.value, str) or not node.value:
         raise ProfileError(node.line, node.path, f"is {_described(node)}; {hint}")
     return node.value
 
 
 def need_items(node: Node, hint: str) -> tuple[Node, ...]:
-    """The items of a list that is not empty; ProfileError with the hint for anything else."""
+    """Return the items of a non-empty list, or raise ProfileError with `hint`."""
     if not isinstance(node, Sequence) or not node.items:
         what = "is an empty list" if isinstance(node, Sequence) else f"is {kind_of(node)}"
         raise ProfileError(node.line, node.path, f"{what}; {hint}")
@@ -139,4 +142,4 @@ def need_items(node: Node, hint: str) -> tuple[Node, ...]:
 
 
 def _described(node: Node) -> str:
-    return "an empty text" if isinstance(node, Scalar) and node.value == "" else kind_of(node)
+    return "an empty string" if isinstance(node, Scalar) and node.value == "" else kind_of(node)

@@ -1,7 +1,7 @@
-"""The kinds of values a profile's conditions hold, and the one encoding by which a profile is named.
+"""The value types of conditions, and the canonical encoding behind a profile's digest.
 
-Every value is either a whole number or something that can say itself in plain tuples (`plain`): only what `plain`
-holds counts for the digest, so words that are kept for reasons alone stay out of it.
+Every value is an integer or has a `plain` method that returns nested tuples. Only that form enters the digest,
+so labels kept for messages do not affect it.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ Plain = None | int | str | bytes | tuple["Plain", ...]
 
 
 MEMO = b"\x6a" + bytes(520)
-"""Stands for every output that carries data and no money. No profile can write a script of this length."""
+"""A placeholder for any zero-value data output. It is longer than any script that a profile can name."""
 INVOICES = NODE + bytes(520)
-"""Likewise for every output that is proven to pay a Lightning invoice."""
+"""A placeholder, equally long, for any output proven to pay a Lightning invoice."""
 
 
 @dataclass(frozen=True, slots=True)
 class Destinations:
-    """A set of places to pay to. `words` is how the profile wrote it, for reasons; it decides nothing.
+    """A set of destinations. `words` holds the profile's spelling and is used only in messages.
 
-    `anyone` means any output that has an address, and this wallet too. Where `files` (digests) name lists of payees,
-    `scripts` holds theirs too, and `written` those that the profile itself says.
+    `anyone` matches any output with an address, including this wallet's. If `files` has digests of payee files,
+    `scripts` includes their payees, and `written` has only the scripts named in the profile itself.
     """
 
     scripts: frozenset[bytes]
@@ -39,11 +39,11 @@ class Destinations:
 
     @property
     def missing(self) -> frozenset[bytes]:
-        """The digests of its lists of payees that were not here when it was read."""
+        """The digests of the payee files that were unavailable at parse time."""
         return frozenset(digest for digest in self.files if missing_list(digest) in self.scripts)
 
     def holds(self, output: SpendOutput) -> bool:
-        """Whether an output goes to one of these places."""
+        """Return True if `output` pays one of these destinations."""
         if output.path is not None and self.own:
             return True
         if output.swap is not None:
@@ -53,11 +53,11 @@ class Destinations:
         return self.anyone and output.address is not None
 
     def is_memo(self, output: SpendOutput) -> bool:
-        """Whether an output fits by the word `memo` alone: it pays nobody."""
+        """Return True if `output` matches only through `memo`, and therefore pays nobody."""
         return MEMO in self.scripts and output.script_pubkey not in self.scripts and carries_only_data(output)
 
     def within(self, other: Destinations) -> bool:
-        """Whether all of these places are surely among the others."""
+        """Return True if these destinations are provably a subset of `other`."""
         return (
             (other.own or other.anyone or not self.own)
             and (other.anyone or not self.anyone)
@@ -72,33 +72,33 @@ class Destinations:
         return self.anyone and _has_address(payee)
 
     def is_apart_from(self, other: Destinations) -> bool:
-        """Whether surely no place is among both."""
+        """Return True if these destinations and `other` are provably disjoint."""
         if self.anyone or other.anyone or (self.own and other.own):
             return False
         return self.scripts.isdisjoint(other.scripts) and not any(
-            INVOICES in one.scripts and any(map(node_of, two.scripts))
-            for one, two in ((self, other), (other, self))
+            INVOICES in first.scripts and any(map(node_of, second.scripts))
+            for first, second in ((self, other), (other, self))
         )
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         if not self.files:
             return (int(self.own), int(self.anyone), tuple(sorted(self.scripts)))
         return (int(self.own), int(self.anyone), tuple(sorted(self.written)), tuple(sorted(self.files)))
 
 
 def is_lightning(payee: bytes) -> bool:
-    """Whether a place is one Lightning node, or all of them."""
+    """Return True if `payee` is a Lightning node or the placeholder for all invoices."""
     return payee == INVOICES or bool(node_of(payee))
 
 
 def carries_only_data(output: SpendOutput) -> bool:
-    """Whether an output is data without money (OP_RETURN)."""
+    """Return True if `output` is an OP_RETURN output of zero value."""
     return output.script_type == "nulldata" and output.amount_sats == 0
 
 
 def _has_address(script: bytes) -> bool:
-    """Whether a script surely has an address: a witness program of a known kind, or a hash in the old forms."""
+    """Return True if `script` is P2WPKH, P2WSH, P2TR, P2PKH or P2SH, and so certainly has an address."""
     return (
         (len(script) == 22 and script[:2] == b"\x00\x14")
         or (len(script) == 34 and script[:2] in {b"\x00\x20", b"\x51\x20"})
@@ -114,7 +114,7 @@ class Words:
     words: frozenset[str]
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return tuple(sorted(self.words))
 
     def __str__(self) -> str:
@@ -123,22 +123,22 @@ class Words:
 
 @dataclass(frozen=True, slots=True)
 class CoinSet:
-    """Coins by outpoint, or by the wallet's address that they lie on; `words` decides nothing."""
+    """A set of coins, selected by outpoint or by derivation path. `words` is used only in messages."""
 
     outpoints: frozenset[OutPoint] = frozenset()
     paths: frozenset[WalletPath] = frozenset()
     words: tuple[str, ...] = field(default=(), compare=False)
 
     def holds(self, coin: SpendInput) -> bool:
-        """Whether a coin is one of these."""
+        """Return True if `coin` is in this set."""
         return coin.outpoint in self.outpoints or (coin.path is not None and coin.path in self.paths)
 
     def within(self, other: CoinSet) -> bool:
-        """Whether all of these are among the others."""
+        """Return True if this set is a subset of `other`."""
         return self.outpoints <= other.outpoints and self.paths <= other.paths
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (
             tuple(sorted(coin.txid + coin.vout.to_bytes(4, "big") for coin in self.outpoints)),
             tuple((path.branch, path.index) for path in sorted(self.paths)),
@@ -147,23 +147,23 @@ class CoinSet:
 
 @dataclass(frozen=True, slots=True)
 class Hours:
-    """Minutes of the day from `start` up to, not including, `end`; past midnight where `end` is not after `start`."""
+    """The minutes of the day from `start` up to, but excluding, `end`. Wraps past midnight if `end <= start`."""
 
     start: int
     end: int
 
     def holds(self, minute: int) -> bool:
-        """Whether a minute of the day lies within."""
+        """Return True if this minute of the day is in the range."""
         if self.start < self.end:
             return self.start <= minute < self.end
         return minute >= self.start or minute < self.end
 
     def within(self, other: Hours) -> bool:
-        """Whether these are all among the others'."""
+        """Return True if this range lies within `other`."""
         return all(other.holds(minute) for minute in range(24 * 60) if self.holds(minute))
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return (self.start, self.end)
 
     def __str__(self) -> str:
@@ -172,17 +172,17 @@ class Hours:
 
 @dataclass(frozen=True, slots=True)
 class People:
-    """How many people of each role must have said yes."""
+    """The number of approvals required from each role."""
 
     groups: tuple[tuple[str, int], ...]
 
     def within(self, other: People) -> bool:
-        """Whether every group that satisfies these satisfies the others."""
+        """Return True if any approvals that satisfy this requirement also satisfy `other`."""
         have = dict(self.groups)
         return all(have.get(role, 0) >= count for role, count in other.groups)
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return tuple(sorted(self.groups))
 
     def __str__(self) -> str:
@@ -190,20 +190,20 @@ class People:
 
 
 NOBODY = People(())
-"""Asks for nobody."""
+"""The requirement of no approvals."""
 
 Value = int | Destinations | Words | CoinSet | Hours | People | Velocity
-"""What a condition is compared with."""
+"""The value of a condition."""
 
 
 def plain(value: Value) -> Plain:
-    """A value for the digest."""
+    """Return the canonical form of `value`, for the profile's digest."""
     return int(value) if isinstance(value, int) else value.plain()
 
 
 def encode(value: Plain) -> bytes:
-    """An injective encoding: a letter for the type, the length, the content."""
-    # The commonest first: a profile is some thousands of these.
+    """Encode a canonical value injectively, as a type prefix, a length and the content."""
+    # The most common types come first, since a profile has thousands of values.
     if isinstance(value, tuple):
         return b"l%d:" % len(value) + b"".join([encode(item) for item in value])
     if isinstance(value, int):

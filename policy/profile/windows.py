@@ -1,6 +1,6 @@
-"""Windows of time that a limit looks back on: rolling, by the calendar of a zone, or all there ever was.
+"""The time windows of velocity limits: rolling, calendar-based or lifetime.
 
-A window is a value that says where it begins at a given moment; what stands in it is the book's business.
+A window only computes its start for a given time. `policy.budget.book` totals the spends in it.
 """
 
 from __future__ import annotations
@@ -20,33 +20,33 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _HOUR_MS, _DAY_MS = 3_600_000, 86_400_000
 
 Plain = None | int | str | tuple["Plain", ...]
-"""What a window or a limit says of itself for the profile's digest."""
+"""The canonical form of a window or limit, for the profile's digest."""
 
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """A time zone. Its name is what counts; the rules of its clock come from the edge."""
+    """A time zone, compared by name only. The caller supplies its rules as `tz`."""
 
     name: str
     tz: tzinfo = field(compare=False, repr=False)
 
 
 def only_utc(name: str) -> Zone:
-    """The one zone that needs no table; ValueError for any other."""
+    """Return the UTC zone, which needs no time zone database. Raise ValueError for any other name."""
     if name != "UTC":
-        raise ValueError("no table of time zones here")
+        raise ValueError("no time zone database is available; use UTC")
     return Zone("UTC", UTC)
 
 
 class Per(Enum):
-    """Whom a limit is counted for, where it is not the whole wallet."""
+    """The party for which a limit is counted separately, instead of for the whole wallet."""
 
     RECIPIENT = "recipient"
     INITIATOR = "initiator"
 
 
 class Period(Enum):
-    """A stretch of the calendar."""
+    """A calendar period."""
 
     DAY = "day"
     WEEK = "week"
@@ -55,7 +55,7 @@ class Period(Enum):
 
 
 _LONGEST_MS = {
-    # A day of 26 hours is where summer time is two hours (Antarctica/Troll); elsewhere it has 25 at most.
+    # A day has 26 hours where daylight saving shifts by two (Antarctica/Troll); elsewhere it has at most 25.
     Period.DAY: 26 * _HOUR_MS,
     Period.WEEK: 8 * _DAY_MS,
     Period.MONTH: 32 * _DAY_MS,
@@ -65,16 +65,16 @@ _LONGEST_MS = {
 
 @dataclass(frozen=True, slots=True)
 class Rolling:
-    """The last so many milliseconds."""
+    """A window that covers the last `length_ms` milliseconds."""
 
     length_ms: int
 
     def start_ms(self, now_ms: int, *, in_doubt: bool = False) -> int:
-        """The first millisecond inside; `now_ms` itself never runs ahead of what is known."""
+        """Return the window's first millisecond. `in_doubt` is ignored, since the policy clock never runs ahead."""
         return now_ms - self.length_ms + 1
 
     def covers(self, other: Window) -> bool:
-        """Whether this window always begins no later than the other."""
+        """Return True if this window never starts later than `other`."""
         match other:
             case Rolling():
                 return self.length_ms >= other.length_ms
@@ -84,12 +84,12 @@ class Rolling:
                 return False
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return ("rolling", self.length_ms)
 
     @property
     def past(self) -> str:
-        """What has happened in it, as the subject of a sentence."""
+        """A phrase for the elapsed window, such as "the last 24h"."""
         return f"the last {self}"
 
     def __str__(self) -> str:
@@ -98,23 +98,23 @@ class Rolling:
 
 @dataclass(frozen=True, slots=True)
 class Calendar:
-    """This day, week (from Monday), month or year, as the clocks of a zone show it."""
+    """The current day, week (from Monday), month or year in a time zone."""
 
     period: Period
     zone: Zone
 
     def start_ms(self, now_ms: int, *, in_doubt: bool = False) -> int:
-        """The first millisecond inside.
+        """Return the window's first millisecond.
 
-        A boundary crossed while the clock is in doubt refills nothing: then the window is the last so many hours,
-        as many as the longest of its kind has, and each spend stays in it for all of them.
+        While the clock is untrusted (`in_doubt`), crossing a boundary must not reset the budget. The window
+        then acts as a rolling one, with the longest length that its period can have.
         """
         if in_doubt:
             return now_ms - _LONGEST_MS[self.period] + 1
         return self._moment(*self._first_day(now_ms))
 
     def end_ms(self, now_ms: int) -> int:
-        """The first millisecond of the next one."""
+        """Return the first millisecond of the next period."""
         year, month, day = self._first_day(now_ms)
         if self.period is Period.YEAR:
             return self._moment(year + 1, 1, 1)
@@ -138,20 +138,20 @@ class Calendar:
         return first.year, first.month, first.day
 
     def _moment(self, year: int, month: int, day: int) -> int:
-        """The first midnight of a day. One that the clocks skip is the moment at which they skip it."""
+        """Return the start of a day in ms. If a clock change skips midnight, return the time of that change."""
         return (datetime(year, month, day, tzinfo=self.zone.tz) - _EPOCH) // timedelta(milliseconds=1)
 
     def covers(self, other: Window) -> bool:
-        """Whether this window always begins no later than the other."""
+        """Return True if this window never starts later than `other`."""
         return self == other
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return ("calendar", self.period.value, self.zone.name)
 
     @property
     def past(self) -> str:
-        """What has happened in it, as the subject of a sentence."""
+        """A phrase for the elapsed window, such as "this day (UTC)"."""
         return f"this {self}"
 
     def __str__(self) -> str:
@@ -160,24 +160,24 @@ class Calendar:
 
 @dataclass(frozen=True, slots=True)
 class Lifetime:
-    """All that this node ever signed."""
+    """A window that covers everything this node has ever signed."""
 
     def start_ms(self, now_ms: int, *, in_doubt: bool = False) -> int:
-        """Before everything."""
+        """Return a time before all bookings."""
         return EVER_MS
 
     def covers(self, other: Window) -> bool:
-        """Whether this window always begins no later than the other: nothing begins earlier."""
+        """Return True, because no window starts earlier."""
         return True
 
     def plain(self) -> Plain:
-        """For the digest."""
+        """Return the canonical form used for the profile's digest."""
         return ("lifetime",)
 
     @property
     def past(self) -> str:
-        """What has happened in it, as the subject of a sentence."""
-        return "all that was ever signed"
+        """A phrase for the elapsed window, for use in reasons."""
+        return "the wallet's lifetime"
 
     def __str__(self) -> str:
         return "lifetime"
@@ -188,9 +188,10 @@ Window = Rolling | Calendar | Lifetime
 
 @dataclass(frozen=True, slots=True)
 class Velocity:
-    """What may leave in a window: in all, or to each recipient, or for each who asks. Each node enforces its part.
+    """A limit on spending within a window, overall or per recipient or initiator. Each node enforces its share.
 
-    None is no limit of that kind. To one recipient `sum_sats` is what it receives; else it is all that leaves.
+    None means no limit of that kind. Per recipient, `sum_sats` limits the amount received; otherwise it
+    includes fees.
     """
 
     window: Window
@@ -202,12 +203,12 @@ class Velocity:
     line: int = field(default=0, compare=False)
 
     def plain(self) -> Plain:
-        """For the digest: all but the line."""
+        """Return the canonical form used for the profile's digest, which omits the line."""
         per = None if self.per is None else self.per.value
         return (self.window.plain(), self.sum_sats, self.count, self.fees_sats, self.recipients, per)
 
     def implies(self, other: Velocity) -> bool:
-        """Whether keeping this surely keeps the other; no where it is not sure."""
+        """Return True if staying within this limit provably stays within `other`."""
         return (
             self.per in {None, other.per}
             and self.window.covers(other.window)
@@ -223,7 +224,7 @@ class Velocity:
         )
 
 
-# Reading.
+# Parsing.
 
 _KEYS = ("window", "zone", "sum", "count", "fees", "recipients", "per")
 _LIMITS = "`sum:`, `count:`, `fees:` or `recipients:`"
@@ -231,22 +232,23 @@ _WORDS = (*(period.value for period in Period), "lifetime")
 
 
 def read_velocity(node: Node, zones: Callable[[str], Zone], zone: Zone | None = None) -> Velocity:
-    """One limit as a profile writes it: `{window: 24h, sum: 0.1btc, count: 5}`.
+    """Parse one velocity limit, such as `{window: 24h, sum: 0.1btc, count: 5}`.
 
-    `zones` finds a zone by its name and raises ValueError for one it does not know; `zone` is the profile's own.
+    `zones` looks up a time zone by name and raises ValueError if it is unknown. `zone` is the profile's own
+    zone.
     """
     fields = Fields(node, _KEYS)
     window = _read_window(fields, zones, zone)
     total, count = fields.get("sum"), fields.get("count")
     fees, recipients = fields.get("fees"), fields.get("recipients")
     if total is count is fees is recipients is None:
-        raise ProfileError(node.line, node.path, f"limits nothing; write {_LIMITS}")
+        raise ProfileError(node.line, node.path, f"sets no limit; write {_LIMITS}")
     per = _read_per(fields.get("per"))
     if recipients is not None and per is Per.RECIPIENT:
         raise ProfileError(
             recipients.line,
             recipients.path,
-            "one recipient is always one; leave out `per: recipient`, or write `sum:`, `count:` or `fees:`",
+            "cannot be counted per recipient; remove `per: recipient`, or use `sum:`, `count:` or `fees:`",
         )
     return Velocity(
         window,
@@ -270,7 +272,7 @@ def _read_window(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None
         raise ProfileError(
             named.line,
             named.path,
-            "decides nothing here; only a day, week, month or year begins by a zone's clock",
+            "applies only to a window of day, week, month or year; remove it",
         )
     if word == "lifetime":
         return Lifetime()
@@ -281,7 +283,7 @@ def _read_window(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None
 
 
 def _read_zone(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None) -> Zone:
-    hint = "write where the calendar is kept, such as `zone: Europe/Berlin` or `zone: UTC`"
+    hint = "write the calendar's time zone, such as `zone: Europe/Berlin` or `zone: UTC`"
     if zone is not None and fields.get("zone") is None:
         return zone
     node = fields.need("zone", hint)
@@ -290,7 +292,7 @@ def _read_zone(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None) 
         return zones(name)
     except ValueError:
         raise ProfileError(
-            node.line, node.path, f"`{shown(name, 40)}` is not a time zone known here; {hint}"
+            node.line, node.path, f"`{shown(name, 40)}` is not a known time zone; {hint}"
         ) from None
 
 
@@ -300,5 +302,5 @@ def _read_per(node: Node | None) -> Per | None:
     hint = "write recipient or initiator, or leave it out for the whole wallet"
     word = need_text(node, hint)
     if word not in {per.value for per in Per}:
-        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is nothing to count for; {hint}")
+        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not a valid value; {hint}")
     return Per(word)

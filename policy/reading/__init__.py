@@ -1,1 +1,1 @@
-"""From a parsed tree to a typed profile. Every fault has its line and its path."""
+"""Parsers that turn a settings tree into a typed profile. Every error has a line and a path."""

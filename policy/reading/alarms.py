@@ -1,4 +1,4 @@
-"""How the parts for bad days are read: the rescue, how long others may freeze, and how often nodes drill."""
+"""Parsers for the emergency sections of a profile: `rescue`, `freeze` and `drills`."""
 
 from __future__ import annotations
 
@@ -11,33 +11,39 @@ from policy.profile.values import MEMO, is_lightning
 from policy.reading.rules import read_action
 
 MAX_FREEZE_MS = 30 * 86_400_000
-"""Each party may freeze once in so long a time: a longer freeze would never end."""
+"""The longest freeze. Each party may freeze once in this period, so a longer freeze could be renewed for ever."""
 
 
 def read_rescue(node: Node | None, context: Context, base: Profile | None) -> RescueRule | None:
-    """`{to: [ADDRESS], fee: 500_000sat}`, and what it takes, where that is more than the owner's yes."""
+    """Parse `rescue: {to: [ADDRESS], fee: 500_000sat}`. Without `then`, a rescue needs only the owner's approval."""
     if node is None:
         return None
     fields = Fields(node, ("to", "fee", "then"))
-    to = fields.need("to", "write the address where everything goes when the wallet must be given up")
+    to = fields.need("to", "write the address that receives all funds in a rescue")
     fee = fields.need("fee", "write the highest fee of a rescue, such as `fee: 500_000sat`")
     then = fields.get("then")
-    places = read_destinations(to, context)
-    if places.own or places.anyone or MEMO in places.scripts or not places.scripts:
+    destinations = read_destinations(to, context)
+    if destinations.own or destinations.anyone or MEMO in destinations.scripts or not destinations.scripts:
         raise ProfileError(
-            to.line, to.path, "must be addresses of another wallet; `own`, `anyone` and `memo` rescue nothing"
+            to.line,
+            to.path,
+            "must be addresses of another wallet; `own`, `anyone` and `memo` are not allowed here",
         )
-    if any(map(is_lightning, places.scripts)):
-        raise ProfileError(to.line, to.path, "must be addresses of another wallet; a rescue pays no invoice")
+    if any(map(is_lightning, destinations.scripts)):
+        raise ProfileError(
+            to.line, to.path, "must be addresses of another wallet; a rescue cannot pay a Lightning invoice"
+        )
     if base is not None and base.rescue_scripts == frozenset():
         raise ProfileError(
-            node.line, node.path, f"`{base.name}` has no rescue, and what extends it can only tighten"
+            node.line, node.path, f"`{base.name}` has no rescue, and an extending profile cannot add one"
         )
-    return RescueRule(places, SATS.read(fee), Action(ask=Ask()) if then is None else _asking(then), node.line)
+    return RescueRule(
+        destinations, SATS.read(fee), Action(ask=Ask()) if then is None else _rescue_action(then), node.line
+    )
 
 
-def _asking(node: Node) -> Action:
-    """What a rescue takes: whatever else, the owner's yes."""
+def _rescue_action(node: Node) -> Action:
+    """Parse a rescue's `then`, which must always ask the owner."""
     action = read_action(node)
     if action.ask is None or not action.ask.owner or action.grant:
         raise ProfileError(
@@ -49,22 +55,22 @@ def _asking(node: Node) -> Action:
 
 
 def read_freeze(node: Node | None) -> Written[int | None]:
-    """`{by_others_up_to: 72h}`."""
+    """Parse `freeze: {by_others_up_to: 72h}`."""
     if node is None:
         return Written(None)
-    most = Fields(node, ("by_others_up_to",)).need(
-        "by_others_up_to", "write how long, such as `by_others_up_to: 72h`"
+    limit = Fields(node, ("by_others_up_to",)).need(
+        "by_others_up_to", "write a duration, such as `by_others_up_to: 72h`"
     )
-    length_ms = DURATION.read(most)
+    length_ms = DURATION.read(limit)
     if length_ms > MAX_FREEZE_MS:
         raise ProfileError(
-            most.line, most.path, "is more than 30d, after which the same node or person may freeze again"
+            limit.line, limit.path, "is more than 30d; write at most 30d, the interval between two freezes"
         )
-    return Written(length_ms, most.line)
+    return Written(length_ms, limit.line)
 
 
 def read_drills(node: Node | None) -> Written[int | None]:
-    """`none`, or `{a_day: 10}`."""
+    """Parse `drills: none` or `drills: {a_day: 10}`."""
     if node is None:
         return Written(None)
     if isinstance(node, Scalar) and node.value == "none":

@@ -1,4 +1,4 @@
-"""How the golden cases under `tests:` are read: strictly, as all of a profile is, with the line in every error."""
+"""Parser for the test cases under `tests:`. It is as strict as the rest of the profile parser."""
 
 from __future__ import annotations
 
@@ -62,11 +62,11 @@ KEYS = (
     "replaceable", "owner", "people", "against", "waited", "spent", "chain", "listed", "in_doubt", "recovered",
     "frozen", "intent", "grants", "quorum", "leaf", "swap", "refund",
 )  # fmt: skip
-"""Every key of a case."""
+"""The keys that a test case may have."""
 
 
 def read_cases(node: Node | None, context: Context, known_tags: frozenset[str]) -> tuple[Case, ...]:
-    """The cases under `tests:`: a list of them, or a group with what they share and the list as `cases`."""
+    """Parse `tests:`, which is a list of cases, or a mapping of shared defaults with the list under `cases`."""
     if node is None:
         return ()
     shared = None
@@ -75,7 +75,7 @@ def read_cases(node: Node | None, context: Context, known_tags: frozenset[str]) 
         node = shared.need("cases", "write the cases as a list")
     items = need_items(node, "write at least one case, or leave `tests` out")
     if len(items) > MAX_CASES:
-        raise ProfileError(node.line, node.path, f"{len(items)} cases; the most is {MAX_CASES}")
+        raise ProfileError(node.line, node.path, f"{len(items)} cases; the maximum is {MAX_CASES}")
     return tuple(_case(item, shared, context, known_tags) for item in items)
 
 
@@ -83,8 +83,8 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
     fields = Fields(node, KEYS)
 
     def first(key: str) -> Node | None:
-        found = fields.get(key)
-        return found if found is not None or shared is None else shared.get(key)
+        own = fields.get(key)
+        return own if own is not None or shared is None else shared.get(key)
 
     name = need_text(fields.need("name", "name the case"), "name the case")
     inputs, at, wallet, client = fields.get("inputs"), first("at"), first("wallet"), first("client")
@@ -97,8 +97,8 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         line=node.line,
         expect=_outcome(fields.need("expect", f"write one of {', '.join(_OUTCOMES)}")),
         tags=_tags(fields.get("tag"), known_tags),
-        pays=_pays(fields.need("pay", "write whom it pays, such as `pay: {friends: 50_000sat}`"), context),
-        at_ms=_moment(at, context),
+        pays=_pays(fields.need("pay", "write the payments, such as `pay: {friends: 50_000sat}`"), context),
+        at_ms=_time_ms(at, context),
         wallet=CaseWallet() if wallet is None else _wallet(wallet),
         client=CaseClient() if client is None else _client(client),
         fee_sats=_unit(fee, SATS),
@@ -121,13 +121,13 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         frozen=_flag(fields, "frozen"),
         intent=_maybe(fields.get("intent"), lambda found: _intent(found, context)),
         grants=_each(fields.get("grants"), lambda item: _grant(item, context)),
-        quorum=_each(fields.get("quorum"), _seat),
+        quorum=_each(fields.get("quorum"), _signer),
         swap=read_case_swap(fields.get("swap")),
         refund=_flag(fields, "refund"),
     )
 
 
-# Small things.
+# Helpers.
 
 
 def _maybe(node: Node | None, read: Callable[[Node], T]) -> T | None:
@@ -150,12 +150,12 @@ def _outcome(node: Node) -> Outcome:
     hint = f"write one of {', '.join(_OUTCOMES)}"
     word = need_text(node, hint)
     if word not in _OUTCOMES:
-        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is no outcome; {hint}")
+        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not an outcome; {hint}")
     return _OUTCOMES[word]
 
 
 def _tags(node: Node | None, known: frozenset[str]) -> tuple[str, ...]:
-    found = []
+    tags = []
     for item in () if node is None else one_or_more(node, "write at least one tag, or leave it out"):
         tag = need_text(item, "write a tag such as policy-deny")
         if tag not in known:
@@ -166,65 +166,67 @@ def _tags(node: Node | None, known: frozenset[str]) -> tuple[str, ...]:
                 f"`{shown(tag, 40)}` is not a registered tag"
                 + (near if "did you mean" in near else "; docs/policy.md lists them"),
             )
-        found.append(tag)
-    return tuple(found)
+        tags.append(tag)
+    return tuple(tags)
 
 
-def _moment(node: Node | None, context: Context) -> int:
-    """When it is: Monday noon where the file does not say."""
+def _time_ms(node: Node | None, context: Context) -> int:
+    """Return the case's time in ms. The default is noon on a Monday."""
     zone = UTC if context.zone is None else context.zone.tz
     if node is None:
         return int(datetime(2027, 1, 4, 12, tzinfo=zone).timestamp()) * 1000
-    hint = "write a moment such as `2026-11-24 10:30`, as the clocks of the profile's zone show it"
+    hint = "write a time such as `2026-11-24 10:30`, in the profile's time zone"
     text = need_text(node, hint)
-    found = _MOMENT.fullmatch(text)
+    match = _MOMENT.fullmatch(text)
     try:
-        if found is None:
+        if match is None:
             raise ValueError(text)
-        parts = [int(part) for part in found.groups()]
+        parts = [int(part) for part in match.groups()]
         return int(datetime(parts[0], parts[1], parts[2], parts[3], parts[4], tzinfo=zone).timestamp()) * 1000
     except (ValueError, OverflowError):
-        raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is no moment; {hint}") from None
+        raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a valid time; {hint}") from None
 
 
-# The wallet, and who asks.
+# The wallet and the requesting client.
 
 
 def _wallet(node: Node) -> CaseWallet:
-    """`2-of-3`, or `{nodes: [home, phone, offline], threshold: 2, me: home}`."""
+    """Parse `2-of-3` or `{nodes: [home, phone, offline], threshold: 2, me: home}`."""
     hint = "write `2-of-3`, or `{nodes: [home, phone, offline], threshold: 2, me: home}`"
     if isinstance(node, Mapping):
         fields = Fields(node, ("nodes", "threshold", "me"))
         nodes, me = fields.need("nodes", hint), fields.get("me")
         t = NODES.read(fields.need("threshold", hint))
-        whole = isinstance(nodes, Scalar)
-        roles = () if whole else tuple(read_who(item) for item in need_items(nodes, hint))
-        found = CaseWallet(
-            NODES.read(nodes) if whole else len(roles), t, roles, "" if me is None else read_who(me)
+        is_count = isinstance(nodes, Scalar)
+        roles = () if is_count else tuple(read_who(item) for item in need_items(nodes, hint))
+        wallet = CaseWallet(
+            NODES.read(nodes) if is_count else len(roles), t, roles, "" if me is None else read_who(me)
         )
-        if me is not None and found.me not in roles:
-            raise ProfileError(me.line, me.path, f"{found.me} is none of the nodes; name it among them")
+        if me is not None and wallet.me not in roles:
+            raise ProfileError(me.line, me.path, f"{wallet.me} is not one of the nodes; add it to `nodes`")
     else:
         text = need_text(node, hint)
-        of = _OF.fullmatch(text)
-        if of is None:
-            raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is no wallet; {hint}")
-        found = CaseWallet(int(of[2]), int(of[1]))
-    if not 1 <= found.t <= found.n <= MAX_NODES:
+        match = _OF.fullmatch(text)
+        if match is None:
+            raise ProfileError(node.line, node.path, f"`{shown(text, 40)}` is not a wallet; {hint}")
+        wallet = CaseWallet(int(match[2]), int(match[1]))
+    if not 1 <= wallet.t <= wallet.n <= MAX_NODES:
         raise ProfileError(
-            node.line, node.path, f"{found.t} of {found.n} nodes cannot be; the threshold is 1 to all"
+            node.line,
+            node.path,
+            f"{wallet.t} of {wallet.n} nodes is invalid; write 1 <= threshold <= nodes <= {MAX_NODES}",
         )
-    return found
+    return wallet
 
 
 def _client(node: Node) -> CaseClient:
-    """`desk`, or `{name: desk, person: alice, roles: [treasurer]}`."""
+    """Parse `laptop` or `{name: laptop, person: alice, roles: [treasurer]}`."""
     if not isinstance(node, Mapping):
         return CaseClient(read_who(node))
     fields = Fields(node, ("name", "person", "roles"))
     name, person, roles = fields.get("name"), fields.get("person"), fields.get("roles")
     if roles is not None and person is None:
-        raise ProfileError(roles.line, roles.path, "are a person's; write `person:` too")
+        raise ProfileError(roles.line, roles.path, "only a person has roles; write `person:` too")
     return CaseClient(
         "client" if name is None else read_who(name),
         "" if person is None else read_who(person),
@@ -236,46 +238,48 @@ def _client(node: Node) -> CaseClient:
 
 
 def _pays(node: Node, context: Context) -> tuple[CasePayment, ...]:
-    """`{friends: 50_000sat}`, or a list of `{to: friends, amount: 50_000sat}`."""
+    """Parse `{friends: 50_000sat}` or a list of `{to: friends, amount: 50_000sat}`."""
     if isinstance(node, Mapping):
         if not node.entries:
-            raise ProfileError(node.line, node.path, "pays nobody; write `{own: AMOUNT}` for a round trip")
+            raise ProfileError(node.line, node.path, "is empty; write `{own: AMOUNT}` for a self-transfer")
         return tuple(
             _payment(Scalar(entry.line, entry.node.path, entry.key), entry.node, context)
             for entry in node.entries
         )
-    found = []
-    for item in need_items(node, "write whom it pays, such as `{friends: 50_000sat}`"):
+    payments = []
+    for item in need_items(node, "write the payments, such as `{friends: 50_000sat}`"):
         fields = Fields(item, ("to", "amount"))
-        found.append(
+        payments.append(
             _payment(
-                fields.need("to", "write whom it pays"), fields.need("amount", "write how much"), context
+                fields.need("to", "write the recipient"), fields.need("amount", "write the amount"), context
             )
         )
-    return tuple(found)
+    return tuple(payments)
 
 
 def _payment(to: Node, amount: Node, context: Context) -> CasePayment:
-    script, word = _place(to, context)
+    script, word = _recipient(to, context)
     return CasePayment(script, SATS.read(amount), word)
 
 
-def _place(node: Node, context: Context) -> tuple[bytes, str]:
-    """A script (b"" for this wallet) and the word for it; of a list, its first script."""
+def _recipient(node: Node, context: Context) -> tuple[bytes, str]:
+    """Return a recipient's script (b"" for this wallet) and its label. A list resolves to its lowest script."""
     word = need_text(node, "write a list's name, `own`, `stranger` or an address")
     if _STRANGER.fullmatch(word) and word not in context.lists:
         return b"\x51\x20" + tagged_hash("assent/policy/stranger", word.encode()), word
     if word == "anyone":
-        raise ProfileError(node.line, node.path, "anyone is nobody in particular; write `stranger`")
-    places = read_destination(node, context)
-    scripts = {SOME_NODE if one == INVOICES else one for one in places.scripts - {MEMO}}
-    if not scripts and not places.own:
-        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` holds no address; name another")
+        raise ProfileError(node.line, node.path, "`anyone` is not a specific recipient; write `stranger`")
+    destinations = read_destination(node, context)
+    scripts = {SOME_NODE if script == INVOICES else script for script in destinations.scripts - {MEMO}}
+    if not scripts and not destinations.own:
+        raise ProfileError(
+            node.line, node.path, f"`{shown(word, 40)}` contains no address; name another recipient"
+        )
     return (min(scripts), shown(word)) if scripts else (b"", shown(word))
 
 
 def _inputs(node: Node | None, context: Context) -> tuple[int, CoinSet | None]:
-    """So many coins, or those of a list of names and outpoints."""
+    """Parse `inputs`, which is a count or a list of coins. Return the count and the coins, if any are named."""
     if node is None:
         return 1, None
     if isinstance(node, Scalar) and isinstance(node.value, int):
@@ -284,11 +288,11 @@ def _inputs(node: Node | None, context: Context) -> tuple[int, CoinSet | None]:
     return len(coins.outpoints) + len(coins.paths), coins
 
 
-# What was said and done before.
+# Approvals and history.
 
 
 def _owner(node: Node) -> CaseWord:
-    """`true`, `false`, or a yes in detail: `{ago: 2h, number: true, unlocked: true}`."""
+    """Parse the owner's reply: `true`, `false`, or an approval such as `{ago: 2h, number: true, unlocked: true}`."""
     if not isinstance(node, Mapping):
         return CaseWord(yes=read_bool(node))
     fields = Fields(node, ("ago", "number", "unlocked"))
@@ -300,35 +304,37 @@ def _owner(node: Node) -> CaseWord:
 
 
 def _people(node: Node | None, *, yes: bool) -> tuple[CaseWord, ...]:
-    """`{treasurer: 2}`: two nameless people of a role; `{alice: [treasurer, auditor]}`: one person with roles."""
+    """Parse approvers' replies: `{treasurer: 2}` for two of a role, or `{alice: [treasurer, auditor]}` for one
+    by name.
+    """
     if node is None:
         return ()
     hint = "write `{ROLE: HOW MANY}`, or `{NAME: [ROLE, ...]}`"
     if not isinstance(node, Mapping) or not node.entries:
         raise ProfileError(node.line, node.path, f"is {kind_of(node)}; {hint}")
-    found: list[CaseWord] = []
+    replies: list[CaseWord] = []
     for entry in node.entries:
         name = read_who(Scalar(entry.line, entry.node.path, entry.key))
         if isinstance(entry.node, Scalar) and isinstance(entry.node.value, int):
             many = range(1, min(COUNT.read(entry.node), MAX_NODES) + 1)
             side = "" if yes else "-against"
-            found += [CaseWord(f"{name}{side}-{number}", (name,), yes) for number in many]
+            replies += [CaseWord(f"{name}{side}-{number}", (name,), yes) for number in many]
         else:
-            found.append(CaseWord(name, tuple(sorted(read_whos(entry.node).words)), yes))
-    return tuple(found)
+            replies.append(CaseWord(name, tuple(sorted(read_whos(entry.node).words)), yes))
+    return tuple(replies)
 
 
 def _spent(node: Node, context: Context) -> CaseSpent:
-    """`{ago: 2h, amount: 1btc, to: friends}`; `{ago: 1h, fee: 300sat, replaced: true}`."""
+    """Parse an earlier spend: `{ago: 2h, amount: 1btc, to: friends}` or `{ago: 1h, fee: 300sat, replaced: true}`."""
     fields = Fields(node, ("ago", "amount", "to", "fee", "client", "grant", "replaced"))
     to, amount, fee, client = (fields.get(key) for key in ("to", "amount", "fee", "client"))
     replaced = _flag(fields, "replaced")
     if replaced and (to is not None or amount is not None):
         raise ProfileError(
-            node.line, node.path, "what is replaced has the case's own payments; leave these out"
+            node.line, node.path, "a replaced spend has the case's own payments; remove `to` and `amount`"
         )
     if amount is None and not replaced:
-        raise ProfileError(node.line, node.path, "says not how much; write `amount:`")
+        raise ProfileError(node.line, node.path, "has no amount; write `amount:`")
     pays: tuple[CasePayment, ...] = ()
     if amount is not None:
         pays = (_payment(to or Scalar(node.line, node.path, "stranger"), amount, context),)
@@ -355,7 +361,7 @@ def _chain(node: Node) -> CaseChain:
 
 
 def _intent(node: Node, context: Context) -> CaseIntent:
-    """`phone-app`: an intent for exactly this spend, by this device; or a group saying what is otherwise."""
+    """Parse an intent: a device name for one that matches the spend, or a mapping of what differs."""
     if not isinstance(node, Mapping):
         return CaseIntent(read_who(node))
     fields = Fields(node, ("device", "pay", "max_fee", "expired", "spent"))
@@ -369,26 +375,28 @@ def _intent(node: Node, context: Context) -> CaseIntent:
 
 
 def _grant(node: Node, context: Context) -> CaseGrant:
-    """`{to: gym, up_to: 100_000sat, payments: 12, left: 30d}`."""
+    """Parse a grant: `{to: gym, up_to: 100_000sat, payments: 12, left: 30d}`."""
     fields = Fields(node, ("to", "up_to", "payments", "left", "expired", "must_sign"))
     default = CaseGrant(b"", 0)
     must_sign, left = fields.get("must_sign"), _unit(fields.get("left"), DURATION)
     return CaseGrant(
-        _place(fields.need("to", "write whom it pays"), context)[0],
-        SATS.read(fields.need("up_to", "write how much, such as `up_to: 100_000sat`")),
+        _recipient(fields.need("to", "write the recipient"), context)[0],
+        SATS.read(fields.need("up_to", "write the total amount, such as `up_to: 100_000sat`")),
         _unit(fields.get("payments"), COUNT) or default.payments,
         -1 if _flag(fields, "expired") else left or default.left_ms,
         "" if must_sign is None else read_who(must_sign),
     )
 
 
-def _seat(node: Node) -> CaseSeat:
-    """`home`, or `{role: home, policy: DIGEST}`."""
+def _signer(node: Node) -> CaseSeat:
+    """Parse a signer: `home` or `{role: home, policy: DIGEST}`."""
     if not isinstance(node, Mapping):
         return CaseSeat(read_who(node))
     fields = Fields(node, ("role", "policy"))
     digest = fields.need("policy", "write the digest of its policy")
     text = need_text(digest, "write 64 hex digits")
     if not _DIGEST.fullmatch(text):
-        raise ProfileError(digest.line, digest.path, "is not 64 hex digits; `assent policy show` gives it")
+        raise ProfileError(
+            digest.line, digest.path, "is not 64 hex digits; `assent policy show` prints the digest"
+        )
     return CaseSeat(read_who(fields.need("role", "write its role")), bytes.fromhex(text))

@@ -1,4 +1,4 @@
-"""How the single-valued settings are read: `baseline`, and the limits of amount, fee and pace."""
+"""Parsers for the single-valued settings: `baseline` and the amount, fee and pace limits."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ UNLIMITED = "unlimited"
 
 
 def read_settings(top: Fields, limits: Fields, *, required: bool) -> dict[str, Written[int | None]]:
-    """What is written of the single-valued settings, each with its line."""
+    """Return the single-valued settings that the file sets, by key, each with its line."""
     written: dict[str, Written[int | None]] = {}
     for group, members in groupby(SETTINGS, key=lambda setting: setting.group):
         settings = tuple(members)
@@ -21,14 +21,14 @@ def read_settings(top: Fields, limits: Fields, *, required: bool) -> dict[str, W
         if node is None:
             for setting in settings:
                 if setting.required and required:
-                    raise ProfileError(limits.node.line, setting.key, _required(setting))
+                    raise ProfileError(limits.node.line, setting.key, _missing_text(setting))
             continue
         written |= _group(Fields(node, [setting.name for setting in settings]), settings, required=required)
     return written
 
 
-def _required(setting: Setting[int]) -> str:
-    return f"is missing; write {setting.unit.name} such as {setting.unit.example}, or spell `{UNLIMITED}`"
+def _missing_text(setting: Setting[int]) -> str:
+    return f"is missing; write {setting.unit.name} such as {setting.unit.example}, or `{UNLIMITED}`"
 
 
 def _group(
@@ -40,8 +40,8 @@ def _group(
         if node is not None:
             written[setting.key] = Written(_value(node, setting), node.line)
         elif setting.required and required:
-            raise ProfileError(fields.node.line, setting.key, _required(setting))
-    _ranges(fields, settings, written, required=required)
+            raise ProfileError(fields.node.line, setting.key, _missing_text(setting))
+    _check_ranges(fields, settings, written, required=required)
     return written
 
 
@@ -61,25 +61,25 @@ def _value(node: Node, setting: Setting[int]) -> int | None:
             raise ProfileError(
                 node.line,
                 node.path,
-                f"{setting.show(value)} is looser than {setting.show(setting.loosest)}, which is the loosest there is",
+                f"{setting.show(value)} is looser than {setting.show(setting.loosest)}, the loosest value allowed",
             )
     return value
 
 
-def _ranges(
+def _check_ranges(
     fields: Fields,
     settings: tuple[Setting[int], ...],
     written: dict[str, Written[int | None]],
     *,
     required: bool,
 ) -> None:
-    """A minimum above its maximum lets nothing pass, which nobody means."""
+    """Raise ProfileError if a minimum exceeds its maximum, since no spend could satisfy both."""
     by_name = {setting.name: setting for setting in settings}
     for low_name, high_name in (("min", "max"), ("min_rate", "max_rate")):
         low, high = by_name.get(low_name), by_name.get(high_name)
         if low is None or high is None:
             continue
-        # Where it extends another, what is not written here is that file's, and its default is not this one's.
+        # In an extending profile, an unset value comes from the base, so the default does not apply.
         least = written[low.key].value if low.key in written else low.default if required else None
         most = written[high.key].value if high.key in written else high.default if required else None
         if least is not None and most is not None and least > most:
@@ -87,5 +87,5 @@ def _ranges(
             raise ProfileError(
                 line,
                 fields.path(low_name),
-                f"{low.show(least)} is above {high.key} ({high.show(most)}); nothing could pass",
+                f"{low.show(least)} is above {high.key} ({high.show(most)}); no spend could satisfy both",
             )

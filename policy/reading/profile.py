@@ -1,4 +1,4 @@
-"""From a tree to a typed profile: what is not understood exactly does not load, and the error says how to mend it."""
+"""Parser from a settings tree to a typed profile. Anything unknown or ambiguous is an error that says how to fix it."""
 
 from __future__ import annotations
 
@@ -44,13 +44,15 @@ _TOP = (
 
 
 def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> Profile:
-    """The profile a file describes; ProfileError(line, path, text) at the first thing that is not understood.
+    """Parse a profile, raising ProfileError at the first invalid entry.
 
-    `base` is the profile that its `extends:` names; a file that extends one may leave out whatever the base says.
+    `base` is the profile named by `extends:`. An extending file may omit anything that its base sets.
     """
     top = Fields(tree, _TOP)
-    # One address in many rules is decoded once.
-    readers = replace(readers, address=cache(readers.address), descriptor=_few(readers.descriptor))
+    # Decode an address only once, even if many rules use it.
+    readers = replace(
+        readers, address=cache(readers.address), descriptor=_limit_descriptors(readers.descriptor)
+    )
     _schema(top)
     name = read_name(top.need("name", "name the profile, such as `name: home`"))
     network_node = top.need("network", "write mainnet, testnet4, signet or regtest")
@@ -89,15 +91,15 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
     )
 
 
-# The head of the file.
+# The file's header.
 
 
 def _schema(top: Fields) -> None:
     node = top.need("schema", f"begin the file with `schema: {SCHEMA}`")
     if not isinstance(node, Scalar) or isinstance(node.value, bool) or node.value != SCHEMA:
-        found = shown(str(node.value), 20) if isinstance(node, Scalar) else kind_of(node)
-        found += " in quotes" if isinstance(node, Scalar) and node.value == str(SCHEMA) else ""
-        raise ProfileError(node.line, node.path, f"is {found}; this program reads schema {SCHEMA}")
+        actual = shown(str(node.value), 20) if isinstance(node, Scalar) else kind_of(node)
+        actual += " in quotes" if isinstance(node, Scalar) and node.value == str(SCHEMA) else ""
+        raise ProfileError(node.line, node.path, f"is {actual}; this program reads schema {SCHEMA}")
 
 
 def _network(node: Node) -> Network:
@@ -114,21 +116,25 @@ def _base(top: Fields, network: Network, base: Profile | None) -> None:
     node = top.get("extends")
     if node is None:
         if base is not None:
-            raise ProfileError(top.node.line, "extends", f"is missing; this file is to extend {base.name}")
+            raise ProfileError(top.node.line, "extends", f"is missing; this file must extend {base.name}")
         return
     name = read_name(node)
     if base is None:
-        raise ProfileError(node.line, node.path, f"extends `{name}`, and no such file was given with it")
+        raise ProfileError(node.line, node.path, f"extends `{name}`, but that profile was not supplied")
     if name != base.name:
-        raise ProfileError(node.line, node.path, f"is `{name}`, and the file given with it is `{base.name}`")
+        raise ProfileError(
+            node.line, node.path, f"is `{name}`, but the supplied base profile is `{base.name}`"
+        )
     if network is not base.network:
         raise ProfileError(
-            node.line, node.path, f"`{name}` is for {base.network.value}; both need one network"
+            node.line,
+            node.path,
+            f"`{name}` is for {base.network.value}; both profiles must use the same network",
         )
 
 
 def extends(tree: Node) -> str | None:
-    """The name of the profile that a file extends; None when it stands alone."""
+    """Return the name of the profile that a file extends, or None if it extends none."""
     if not isinstance(tree, Mapping):
         return None
     node = next((entry.node for entry in tree.entries if entry.key == "extends"), None)
@@ -141,20 +147,20 @@ def _evil_nodes(node: Node | None, base: Profile | None) -> int | None:
     return NODES.read(node)
 
 
-def _few(read: ScriptsOf) -> ScriptsOf:
-    """The same reader of descriptors, but only for the first few of a file."""
+def _limit_descriptors(read: ScriptsOf) -> ScriptsOf:
+    """Wrap a descriptor reader so that it raises ValueError after MAX_DESCRIPTORS calls."""
     numbers = count(1)
 
     def few(text: str, first: int, last: int, network: Network) -> tuple[bytes, ...]:
         if next(numbers) > MAX_DESCRIPTORS:
-            raise ValueError(f"a file may hold {MAX_DESCRIPTORS}, and this is one more")
+            raise ValueError(f"a profile may contain at most {MAX_DESCRIPTORS} descriptors")
         return read(text, first, last, network)
 
     return few
 
 
 def _context(top: Fields, network: Network, readers: Readers, base: Profile | None) -> Context:
-    """What the rules are read by: the zone, lists and coins of this file and of those that it extends."""
+    """Return the context for parsing rules: the zone, lists and coins of this file and its bases."""
     zone, lists, coins = _zone(top.get("zone"), readers, base), *_inherited(base)
     lists = _lists(top.get("lists"), Context(network, readers, lists, zone=zone))
     return Context(
@@ -166,7 +172,7 @@ def _inherited(base: Profile | None) -> tuple[dict[str, Destinations], dict[str,
     if base is None:
         return {}, {}
     lists, coins = _inherited(base.base)
-    # Each file freezes its own coins; what `frozen` names is always this file's.
+    # `frozen` is not inherited: in each file the name refers to that file's own list.
     named = {name: some for name, some in base.coins.items() if name != FROZEN}
     return {**lists, **base.lists}, {**coins, **named}
 
@@ -192,8 +198,8 @@ def _lists(node: Node | None, context: Context) -> dict[str, Destinations]:
     lists = dict(context.lists)
     for name, items in _named(node, "`NAME: [ADDRESS, ...]`", "write at least one address", frozenset(lists)):
         so_far = Context(context.network, context.readers, lists)
-        found = union(read_destination(item, so_far) for item in items)
-        lists[name] = replace(found, words=(name,))
+        destinations = union(read_destination(item, so_far) for item in items)
+        lists[name] = replace(destinations, words=(name,))
     return lists
 
 
@@ -202,10 +208,10 @@ def _coins(node: Node | None, context: Context) -> dict[str, CoinSet]:
     hint = "write at least one coin"
     for name, items in _named(node, "`NAME: [TXID:INDEX, ...]`", hint, known, reserved=False):
         so_far = Context(context.network, context.readers, coins=coins)
-        found = [read_coins(item, so_far) for item in items]
+        coin_sets = [read_coins(item, so_far) for item in items]
         coins[name] = CoinSet(
-            frozenset().union(*(some.outpoints for some in found)),
-            frozenset().union(*(some.paths for some in found)),
+            frozenset().union(*(coin_set.outpoints for coin_set in coin_sets)),
+            frozenset().union(*(coin_set.paths for coin_set in coin_sets)),
             (name,),
         )
     return coins
@@ -214,7 +220,7 @@ def _coins(node: Node | None, context: Context) -> dict[str, CoinSet]:
 def _named(
     node: Node | None, form: str, hint: str, inherited: frozenset[str], *, reserved: bool = True
 ) -> list[tuple[str, tuple[Node, ...]]]:
-    """The named lists of a group: each name with its items."""
+    """Return the (name, items) pairs of a mapping of named lists, checking each name."""
     if node is None:
         return []
     if not isinstance(node, Mapping):
@@ -224,14 +230,14 @@ def _named(
             raise ProfileError(
                 entry.line,
                 f"{node.path}.{shown(entry.key, 40)}",
-                "is not a name for a list; use small letters, digits, - and _ "
+                "is not a valid list name; use lower-case letters, digits, - and _ "
                 f"(not {', '.join(sorted(RESERVED))})",
             )
         if entry.key in inherited:
             raise ProfileError(
                 entry.line,
                 f"{node.path}.{entry.key}",
-                "names a list of the file it extends; take another name",
+                "is already a list in the base profile; choose another name",
             )
     return [(entry.key, need_items(entry.node, hint)) for entry in node.entries]
 
@@ -240,28 +246,28 @@ def _named(
 
 
 def _limits(top: Fields, base: Profile | None) -> Fields:
-    hint = "state limits for amount and velocity, or spell `unlimited`"
+    hint = "write limits for `amount` and `velocity`, or `unlimited` for each"
     node = top.get("limits") if base is not None else top.need("limits", hint)
     known = ("amount", "fee", "velocity", "pace", "swaps")
     return Fields(Mapping(top.node.line, "limits", ()) if node is None else node, known)
 
 
 def _velocity(limits: Fields, context: Context, *, required: bool) -> tuple[Velocity, ...] | None:
-    hint = f"write a list of windows such as `- {{window: 24h, sum: 0.1btc}}`, or spell `{UNLIMITED}`"
+    hint = f"write a list of windows such as `- {{window: 24h, sum: 0.1btc}}`, or `{UNLIMITED}`"
     node = limits.need("velocity", hint) if required else limits.get("velocity")
     if node is None or (isinstance(node, Scalar) and node.value == UNLIMITED):
         return None
     items = need_items(node, hint)
     if len(items) > MAX_RULES:
-        raise ProfileError(node.line, node.path, f"{len(items)} windows; the most is {MAX_RULES}")
+        raise ProfileError(node.line, node.path, f"{len(items)} windows; the maximum is {MAX_RULES}")
     return tuple(read_velocity(item, context.readers.zone, context.zone) for item in items)
 
 
-# Who may ask, and who may change this.
+# Intents and policy changes.
 
 
 def _intents(node: Node | None) -> IntentRule | None:
-    """`intents: {from: [phone-app]}`, or `intents: required`."""
+    """Parse `intents: {from: [phone-app]}` or `intents: required`."""
     if node is None:
         return None
     if isinstance(node, Scalar) and node.value == "required":
@@ -277,7 +283,9 @@ def _change(node: Node | None) -> ChangeRule:
         return ChangeRule()
     fields = Fields(node, ("nodes", "people", "cooldown", "cancel"))
     nodes, people, cancel = fields.get("nodes"), fields.get("people"), fields.get("cancel")
-    cooldown = fields.need("cooldown", "write how long a loosening waits, such as `cooldown: 48h`")
+    cooldown = fields.need(
+        "cooldown", "write the delay before a looser policy applies, such as `cooldown: 48h`"
+    )
     return ChangeRule(
         () if nodes is None else tuple(sorted(read_whos(nodes).words)),
         NOBODY if people is None else read_people(people),

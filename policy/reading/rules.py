@@ -1,4 +1,4 @@
-"""How rules are read: `deny` and `tiers`, their conditions, what they lead to, and what they ask of the quorum."""
+"""Parsers for `deny` and `tiers`, with their conditions, actions and quorum requirements."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ _VERBS = ("approve", "grant", "ask", "wait", "refuse", "freeze")
 
 
 def read_denies(node: Node | None, context: Context) -> tuple[Deny, ...]:
-    """The rules under `deny`."""
-    found: list[Deny] = []
+    """Parse the rules under `deny`."""
+    rules: list[Deny] = []
     seen: set[str] = set()
     for item in rules_of(node, "deny rules"):
         fields = Fields(item, ("name", "when", "unless", "then", "notify"))
-        name = _once(read_name(fields.need("name", "name the rule")), item, seen)
-        when = fields.need("when", "say what to refuse")
-        found.append(
+        name = _unique_name(read_name(fields.need("name", "name the rule")), item, seen)
+        when = fields.need("when", "write the conditions under which to refuse")
+        rules.append(
             Deny(
                 name,
                 _clauses(when, WHEN, context),
@@ -57,20 +57,20 @@ def read_denies(node: Node | None, context: Context) -> tuple[Deny, ...]:
                 _flag(fields, "notify"),
             )
         )
-    return tuple(found)
+    return tuple(rules)
 
 
 def read_tiers(node: Node | None, context: Context) -> tuple[Tier, ...]:
-    """The rules under `tiers`, in order."""
-    found: list[Tier] = []
+    """Parse the rules under `tiers`, keeping their order."""
+    tiers: list[Tier] = []
     seen: set[str] = set()
     for item in rules_of(node, "tiers"):
         fields = Fields(item, ("name", "when", "unless", "limits", "then", "quorum", "notify", "unlocked"))
-        name = _once(read_name(fields.need("name", "name the tier")), item, seen)
-        when = fields.need("when", "say which spends it is for; for all of them, `when: {pays_only: anyone}`")
+        name = _unique_name(read_name(fields.need("name", "name the tier")), item, seen)
+        when = fields.need("when", "write its conditions; to match all spends, `when: {pays_only: anyone}`")
         limits, quorum = fields.get("limits"), fields.get("quorum")
         action = read_action(fields.need("then", f"write one of {', '.join(_VERBS)}"))
-        found.append(
+        tiers.append(
             Tier(
                 name,
                 _clauses(when, WHEN, context),
@@ -83,22 +83,22 @@ def read_tiers(node: Node | None, context: Context) -> tuple[Tier, ...]:
                 _unlocked(fields, action),
             )
         )
-    return tuple(found)
+    return tuple(tiers)
 
 
 def rules_of(node: Node | None, what: str) -> tuple[Node, ...]:
-    """The items of a list of rules, bounded; none where the key is left out."""
+    """Return the items of a rule list, or () if `node` is None. Raise ProfileError if there are too many."""
     if node is None:
         return ()
     items = need_items(node, f"write {what} as a list, or leave the key out")
     if len(items) > MAX_RULES:
-        raise ProfileError(node.line, node.path, f"{len(items)} rules; the most is {MAX_RULES}")
+        raise ProfileError(node.line, node.path, f"{len(items)} rules; the maximum is {MAX_RULES}")
     return items
 
 
-def _once(name: str, node: Node, seen: set[str]) -> str:
+def _unique_name(name: str, node: Node, seen: set[str]) -> str:
     if name in seen:
-        raise ProfileError(node.line, node.path, f"`{name}` names two rules; give each its own name")
+        raise ProfileError(node.line, node.path, f"duplicate rule name `{name}`; give each rule its own")
     seen.add(name)
     return name
 
@@ -114,7 +114,7 @@ def _unlocked(fields: Fields, action: Action) -> bool:
         return False
     if action.ask is None or not action.ask.owner:
         raise ProfileError(
-            node.line, node.path, "is about the owner's yes; write `then: ask`, or leave it out"
+            node.line, node.path, "applies only to the owner's approval; write `then: ask`, or remove it"
         )
     return True
 
@@ -133,12 +133,12 @@ _KNOWN = {
 }
 
 
-def _clauses(node: Node, place: str, context: Context) -> tuple[Clause, ...]:
-    known = _KNOWN[place]
+def _clauses(node: Node, section: str, context: Context) -> tuple[Clause, ...]:
+    known = _KNOWN[section]
     fields = Fields(node, known)
-    assert isinstance(node, Mapping)  # Fields saw to it
+    assert isinstance(node, Mapping)  # checked by Fields
     if not node.entries:
-        raise ProfileError(node.line, node.path, f"says nothing; write at least one of {', '.join(known)}")
+        raise ProfileError(node.line, node.path, f"is empty; write at least one of {', '.join(known)}")
     return tuple(
         Clause(entry.key, CONDITIONS[entry.key].read(entry.node, context), entry.line)
         for entry in fields.node.entries
@@ -160,15 +160,15 @@ def _freezes(node: Node | None) -> bool:
 
 
 def read_action(node: Node) -> Action:
-    """`approve`, or another word, or a group: `{ask: {...}, wait: {...}}`."""
-    hint = f"write one of {', '.join(_VERBS)}, or a group such as {{ask: {{match: true}}}}"
+    """Parse a `then`: a keyword such as `approve`, or a mapping such as `{ask: {...}, wait: {...}}`."""
+    hint = f"write one of {', '.join(_VERBS)}, or a mapping such as {{ask: {{match: true}}}}"
     if isinstance(node, Mapping):
         return _detailed(node, hint)
     word = need_text(node, hint)
     if word not in _VERBS:
-        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is no action; {hint}")
+        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not an action; {hint}")
     if word == "wait":
-        raise ProfileError(node.line, node.path, "says not how long; write `{wait: {delay: 24h}}`")
+        raise ProfileError(node.line, node.path, "needs a delay; write `{wait: {delay: 24h}}`")
     return Action(
         refuse=word == "refuse",
         freeze=word == "freeze",
@@ -181,7 +181,7 @@ def _detailed(node: Mapping, hint: str) -> Action:
     fields = Fields(node, ("grant", "ask", "wait"))
     grant, ask, wait = fields.get("grant"), fields.get("ask"), fields.get("wait")
     if not node.entries:
-        raise ProfileError(node.line, node.path, f"says nothing; {hint}")
+        raise ProfileError(node.line, node.path, f"is empty; {hint}")
     if grant is not None and not read_bool(grant):
         raise ProfileError(grant.line, grant.path, "can only be true; leave it out otherwise")
     return Action(
@@ -196,7 +196,7 @@ def _ask(node: Node) -> Ask:
         return Ask()
     fields = Fields(node, ("owner", "people", "distinct", "within", "match"))
     if not fields.node.entries:
-        raise ProfileError(node.line, node.path, "says nothing; write `ask: owner`, or whom to ask")
+        raise ProfileError(node.line, node.path, "is empty; write `ask: owner`, or who must approve")
     owner, people, distinct = fields.get("owner"), fields.get("people"), fields.get("distinct")
     within = fields.get("within")
     asked = Ask(
@@ -209,7 +209,9 @@ def _ask(node: Node) -> Ask:
     if not asked.owner and not asked.people.groups and not asked.distinct:
         raise ProfileError(node.line, node.path, "asks nobody; write `owner: true`, `people:` or `distinct:`")
     if asked.match and not asked.owner:
-        raise ProfileError(node.line, node.path, "`match` is about the owner's yes; write `owner: true` too")
+        raise ProfileError(
+            node.line, node.path, "`match` applies only to the owner's approval; add `owner: true`"
+        )
     return asked
 
 
@@ -219,7 +221,7 @@ def _wait(node: Node) -> Wait:
     expires, cancel = fields.get("expires"), fields.get("cancel")
     expires_ms = None if expires is None else DURATION.read(expires)
     if expires is not None and expires_ms is not None and expires_ms <= delay:
-        raise ProfileError(expires.line, expires.path, "is over before the delay is; make it longer")
+        raise ProfileError(expires.line, expires.path, "is not longer than `delay`; make it longer")
     roles = () if cancel is None else tuple(sorted(read_whos(cancel).words))
     return Wait(delay, expires_ms, roles)
 
@@ -232,46 +234,46 @@ def _quorum(node: Node) -> Conditions:
     nodes, roles = fields.get("nodes"), fields.get("roles")
     never, policies = fields.get("never_only"), fields.get("policies")
     if isinstance(nodes, Scalar) and nodes.value == 0 and not isinstance(nodes.value, bool):
-        raise ProfileError(nodes.line, nodes.path, "asks nothing; leave it out, or write how many must sign")
-    found = Conditions(
+        raise ProfileError(nodes.line, nodes.path, "is zero; write how many nodes must sign, or remove it")
+    conditions = Conditions(
         0 if nodes is None else NODES.read(nodes),
         () if roles is None else tuple(sorted(read_whos(roles).words)),
         () if never is None else _never_only(never),
         () if policies is None else _policies(policies),
     )
-    sets = (*found.never_only, found.roles)
+    sets = (*conditions.never_only, conditions.roles)
     if (
-        len(found.never_only) > MAX_SETS
-        or len(found.policies) > MAX_SETS
+        len(conditions.never_only) > MAX_SETS
+        or len(conditions.policies) > MAX_SETS
         or any(len(s) > MAX_ROLES for s in sets)
     ):
         raise ProfileError(
             node.line,
             node.path,
-            f"is too long: at most {MAX_SETS} sets or roles with policies, {MAX_ROLES} roles each",
+            f"is too long; the maximum is {MAX_SETS} sets, {MAX_SETS} policy roles, {MAX_ROLES} roles per list",
         )
-    if found == NO_DEMANDS:
-        raise ProfileError(node.line, node.path, "asks nothing; write nodes, roles, never_only or policies")
-    return found
+    if conditions == NO_DEMANDS:
+        raise ProfileError(node.line, node.path, "is empty; write nodes, roles, never_only or policies")
+    return conditions
 
 
 def _never_only(node: Node) -> tuple[frozenset[str], ...]:
-    """One set of roles, or a list of such sets."""
-    items = need_items(node, "write roles that must not sign alone together, such as [phone, offline]")
+    """Parse `never_only`: one set of roles, or a list of such sets."""
+    items = need_items(node, "write roles that must not form a quorum alone, such as [phone, offline]")
     if all(isinstance(item, Sequence) for item in items):
         return tuple(read_whos(item).words for item in items)
     return (frozenset(read_who(item) for item in items),)
 
 
 def _policies(node: Node) -> tuple[tuple[str, frozenset[bytes]], ...]:
-    hint = "write roles with policy digests, such as `{home: DIGEST}`; `assent policy show` gives it"
+    hint = "write roles with policy digests, such as `{home: DIGEST}`; `assent policy show` prints a digest"
     if not isinstance(node, Mapping) or not node.entries:
         raise ProfileError(node.line, node.path, f"is {kind_of(node)}; {hint}")
-    found = []
+    policies = []
     for entry in node.entries:
         if not WHO.fullmatch(entry.key):
             raise ProfileError(
-                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a role of the roster; " + hint
+                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint + hint
             )
         digests = set()
         for item in one_or_more(entry.node, hint):
@@ -283,7 +285,7 @@ def _policies(node: Node) -> tuple[tuple[str, frozenset[bytes]], ...]:
             raise ProfileError(
                 entry.line,
                 entry.node.path,
-                f"{len(digests)} policies for one role; the most is {MAX_DIGESTS}",
+                f"{len(digests)} policies for one role; the maximum is {MAX_DIGESTS}",
             )
-        found.append((entry.key, frozenset(digests)))
-    return tuple(sorted(found))
+        policies.append((entry.key, frozenset(digests)))
+    return tuple(sorted(policies))

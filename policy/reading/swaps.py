@@ -1,4 +1,4 @@
-"""How `limits.swaps` is read, and the `swap` of a golden case."""
+"""Parsers for `limits.swaps` and for the `swap` key of a test case."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ _MOST_OPEN = 10_000
 
 
 def read_swap_limits(node: Node | None) -> SwapLimits | None:
-    """All four, or no swaps."""
+    """Parse `limits.swaps`, which must set all four limits. Return None if it is absent."""
     if node is None:
         return None
     fields = Fields(node, tuple(_UNITS))
     hint = "write all four, such as `swaps: {fee: 2_000sat, fee_share: 1%, timeout: 14d, open: 3}`"
-    fee, share, timeout, most = (unit.read(fields.need(key, hint)) for key, unit in _UNITS.items())
-    return SwapLimits(fee, share, timeout, most, node.line)
+    fee, share, timeout, max_open = (unit.read(fields.need(key, hint)) for key, unit in _UNITS.items())
+    return SwapLimits(fee, share, timeout, max_open, node.line)
 
 
 def read_case_swap(node: Node | None) -> CaseSwap:
-    """`{fee: 400sat, timeout: 7d, open: 2, expired: true, twice: true}`, or any of these."""
+    """Parse a test case's `swap`: any of `{fee: 400sat, timeout: 7d, open: 2, expired: true, twice: true}`."""
     if node is None:
         return CaseSwap()
     fields = Fields(node, ("fee", "timeout", "open", "expired", "twice"))
