@@ -34,7 +34,7 @@ tests:
   cases:
     - {name: a coffee, pay: {stranger: 10_000sat}, expect: approve}
     - {name: a car asks both, pay: {stranger: 0.5btc}, expect: ask, tag: policy-ask}
-    - {name: a yes alone is not enough, pay: {stranger: 0.5btc}, owner: true, expect: ask, tag: policy-ask-number}
+    - {name: approval alone is not enough, pay: {stranger: 0.5btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: and goes by the number, pay: {stranger: 0.5btc}, owner: {number: true}, expect: approve}
     - {name: a fee beyond all measure, pay: {stranger: 1btc}, owner: {number: true}, fee: 100_001sat, expect: refuse, tag: [policy-fee-max, policy-fee-rate-max]}
     - {name: an invoice, pay: {invoices: 50_400sat}, swap: {fee: 400sat, timeout: 7d}, expect: approve}

@@ -26,7 +26,7 @@ tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: offline}
   cases:
     - {name: even a coffee asks, pay: {stranger: 10_000sat}, expect: ask, tag: policy-ask}
-    - {name: and goes with a yes, pay: {stranger: 10_000sat}, owner: true, expect: approve}
+    - {name: and goes once approved, pay: {stranger: 10_000sat}, owner: true, expect: approve}
     - {name: all of it wants the number, pay: {stranger: 3btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: a fee beyond all measure, pay: {stranger: 1btc}, owner: true, fee: 100_001sat, expect: refuse, tag: [policy-fee-max, policy-fee-rate-max]}
     - {name: an invoice, pay: {invoices: 50_400sat}, swap: {fee: 400sat, timeout: 7d}, expect: ask}

@@ -1,11 +1,11 @@
-# The offline laptop of a wallet with recovery leaves: by one of them it spends alone after a year of silence, by the
-# other together with an heir. docs/howto/inheritance.md makes the wallet and says when each leaf opens.
+# The offline laptop of a wallet with two recovery leaves. With one it spends alone after a year of inactivity, with
+# the other together with an heir. docs/howto/inheritance.md creates the wallet and explains when each leaf unlocks.
 
 schema: 1
 name: inheritance
 network: regtest
 zone: Europe/Berlin
-leaves: [alone, heirs]          # by these recovery leaves it may sign, and by no others
+leaves: [alone, heirs]          # the only recovery leaves that it may sign with
 lists:
   new-vault:
     - bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d
@@ -14,18 +14,18 @@ limits:
   amount: {sent: unlimited}
   velocity: [{window: 24h, count: 4}]
 tiers:
-  - name: last-resort           # a year of silence: to the new vault, with the owner's yes
+  - name: last-resort           # after a year of inactivity: to the new vault, with the owner's approval
     when: {by_leaf: [alone], pays_only: new-vault}
     then: ask
     notify: true
-  - name: heirs                 # the laptop's yes waits six days, so that an owner who is alive can say no
+  - name: heirs                 # waits six days, so that an owner who is still alive can reject it
     when: {by_leaf: [heirs]}
     then: {ask: owner, wait: {delay: 6d, expires: 7d}}
     notify: true
   - name: every-day
     when: {recovery: false, pays_only: anyone}
     then: ask
-change: {cooldown: 48h}         # and nobody else's consent: one day there may be nobody else
+change: {cooldown: 48h}         # needs nobody else's approval, as one day there may be nobody else
 tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: offline}
   cases:

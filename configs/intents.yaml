@@ -1,6 +1,6 @@
-# Intents: every spend must match what a device of yours signed that it was about to ask, exactly and once. A thief who
-# takes over the computer that makes the PSBTs can change nothing and repeat nothing. `assent intent make` on the phone
-# writes the intent, `assent sign --intent FILE` sends it along. For any node of a 2-of-3.
+# Intents, for any node of a 2-of-3. Every spend must match an unused intent signed by one of your devices, so a thief
+# who controls the computer that builds PSBTs can neither change nor repeat a payment. Create the intent on the phone
+# with `assent intent make`, and send it with `assent sign --intent FILE`.
 
 schema: 1
 name: intents
@@ -16,14 +16,14 @@ limits:
   velocity:
     - {window: 24h, sum: 0.6btc}
 
-intents: {from: [phone-app]}     # `intents: required` takes them from any client of the roster
+intents: {from: [phone-app]}     # `intents: required` accepts any client in the roster
 
 deny:
   - name: blocked
     when: {pays_any: blocked}
 
 tiers:
-  - name: meant      # to anybody: the intent says whom
+  - name: meant      # any recipient; the intent names it
     when: {pays_only: [anyone, own], sent_up_to: 0.05btc}
     then: approve
   - name: large

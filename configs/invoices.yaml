@@ -1,25 +1,25 @@
-# A wallet that pays Lightning invoices and nothing else (docs/howto/pay-an-invoice.md). Small ones go to any payee,
-# known nodes get more, and the rest is asked about. For each node of a 2-of-3.
+# For each node of a 2-of-3 that pays only Lightning invoices (docs/howto/pay-an-invoice.md). Small invoices go to any
+# payee, known nodes may receive more, and the owner is asked about the rest.
 
 schema: 1
 name: invoices
 network: regtest
 
 lists:
-  friends:           # `assent policy allow node:KEY` adds one; a custodian's key stands for all its customers
+  friends:           # `assent policy allow node:KEY` adds one; a custodian's key covers all its customers
     - own
 
 limits:
   amount: {sent: 0.02btc}
   swaps: {fee: 5_000sat, fee_share: 1%, timeout: 14d, open: 3}
   velocity:
-    - {window: 7d, sum: 0.1btc}  # counts all that is locked, also what comes back
+    - {window: 7d, sum: 0.1btc}  # counts every locked amount, even if it is refunded
 
 tiers:
   - name: small
     when: {pays_only: invoices, sent_up_to: 200_000sat, velocity: {window: 24h, sum: 1_000_000sat}}
     then: approve
-  - name: known      # and refunds
+  - name: known      # also matches refunds
     when: {pays_only: [friends, own], sent_up_to: 0.01btc}
     then: approve
   - name: larger

@@ -1,4 +1,4 @@
-# Personal, 2-of-3: the offline laptop. It signs what its owner has looked at on its own screen, and nothing else.
+# Personal 2-of-3: the offline laptop. It signs only what its owner has reviewed on its own screen.
 
 schema: 1
 name: offline
@@ -12,7 +12,7 @@ lists:
 
 baseline:
   max_inputs: 100
-  min_output: 1_000sat           # what is smaller costs more than it is worth
+  min_output: 1_000sat           # smaller outputs cost more to spend than they are worth
 
 limits:
   amount: {sent: unlimited}
@@ -23,18 +23,18 @@ limits:
 tiers:
   - name: known-places
     when: {pays_only: [friends, own], sent_up_to: 1btc}
-    limits: {total_up_to: 1.001btc}        # a spend that fits the tier and is above this is refused
+    limits: {total_up_to: 1.001btc}        # a spend that matches the tier and exceeds this is refused
     then: ask
     quorum: {never_only: [phone, offline]}
   - name: rescue
     when: {pays_only: [rescue, own]}
     then: {ask: {match: true}}
-  - name: strangers  # whom no list names
+  - name: strangers  # recipients that are in no list
     when: {pays_only: anyone, sent_up_to: 0.1btc}
     then: ask
     quorum: {never_only: [phone, offline]}
 
-rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # frozen or not: all of it there, by number
+rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds can go there even while frozen
 
 change: {nodes: [home], cooldown: 48h}
 
@@ -42,14 +42,14 @@ tests:
   wallet: {nodes: [home, phone, offline], threshold: 2, me: offline}
   cases:
     - {name: even rent asks, pay: {friends: 0.01btc}, expect: ask}
-    - {name: and goes with a yes, pay: {friends: 0.01btc}, owner: true, expect: approve, quorum: [home, offline]}
+    - {name: and goes once approved, pay: {friends: 0.01btc}, owner: true, expect: approve, quorum: [home, offline]}
     - {name: not without home, pay: {friends: 0.01btc}, owner: true, expect: refuse, tag: policy-quorum-never, quorum: [phone, offline]}
     - {name: the largest there is, pay: {friends: 1btc}, owner: true, expect: approve, quorum: [home, offline]}
     - {name: one satoshi more, pay: {friends: 100_000_001sat}, owner: true, expect: refuse, tag: policy-tier-sent}
     - {name: the rescue wants the number, pay: {rescue: 300btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: home is not needed for it, pay: {rescue: 300btc}, owner: {number: true}, expect: approve, quorum: [phone, offline]}
     - {name: a stranger is asked about, pay: {stranger: 0.1btc}, expect: ask, tag: policy-ask}
-    - {name: and paid with a yes, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, offline]}
+    - {name: and paid once approved, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, offline]}
     - {name: but not more, pay: {stranger: 10_000_001sat}, owner: true, expect: refuse, tag: [policy-destination, policy-tier-sent]}
     - {name: a crumb, pay: {friends: 999sat}, owner: true, rate: 1sat/vB, expect: refuse, tag: policy-dust}
     - {name: the rescue while frozen, pay: {rescue: 300btc}, change: false, frozen: true, owner: {number: true}, expect: approve}

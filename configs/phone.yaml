@@ -1,5 +1,5 @@
-# Personal, 2-of-3: the phone. With its owner all day, so it may ask; easily lost, so it approves little by itself,
-# never pays much, and never signs with the offline laptop alone: the home server keeps the books.
+# Personal 2-of-3: the phone. Its owner is usually at hand, so it can ask. It is easily lost, so it approves little
+# automatically and never signs with only the offline laptop: the home server tracks the budgets.
 
 schema: 1
 name: phone
@@ -12,7 +12,7 @@ lists:
     - bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2
 
 coins:
-  frozen:            # as at home, so that no two nodes sign without one that knows it
+  frozen:            # the same as in home.yaml, so that every quorum includes a node that knows them
     - 6ad1b2f8c0f1a34a0d5b8e3c9f27461d8b35e0a7f94c2d6e1b08a3f5c7d9e2b4:0
 
 limits:
@@ -21,7 +21,7 @@ limits:
   velocity:
     - {window: 24h, count: 40}
 
-deny:                # the order of these means nothing, and nothing overrides them: not a tier, not a yes
+deny:                # unordered; no tier and no approval overrides these
   - name: never-in-one-go
     when: {sent_above: 0.1btc}
     unless: {pays_only: rescue}
@@ -31,19 +31,19 @@ tiers:
     when: {pays_only: [friends, own], sent_up_to: 0.01btc, velocity: {window: 24h, count: 20}}
     then: approve
     quorum: {never_only: [phone, offline]}
-  - name: by-hand    # a yes is good for an hour
+  - name: by-hand    # an approval is valid for one hour
     when: {pays_only: [friends, own], sent_up_to: 0.1btc}
     then: {ask: {within: 1h}}
     quorum: {never_only: [phone, offline]}
-  - name: rescue     # with the number that the asking device shows; without home too, should it be gone
+  - name: rescue     # needs the number shown on the requesting device; works without home, in case it is lost
     when: {pays_only: [rescue, own]}
     then: {ask: {match: true}}
-  - name: strangers  # whom no list names
+  - name: strangers  # recipients that are in no list
     when: {pays_only: anyone, sent_up_to: 0.1btc}
     then: {ask: {within: 1h}}
     quorum: {never_only: [phone, offline]}
 
-rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # frozen or not: all of it there, by number
+rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds can go there even while frozen
 
 change: {nodes: [home], cooldown: 24h}
 
@@ -53,8 +53,8 @@ tests:
     - {name: rent, pay: {friends: 0.01btc}, expect: approve, quorum: [home, phone]}
     - {name: not without home, pay: {friends: 0.01btc}, expect: refuse, tag: policy-quorum-never, quorum: [phone, offline]}
     - {name: a car part asks, pay: {friends: 0.1btc}, expect: ask, tag: policy-ask}
-    - {name: and goes with a yes, pay: {friends: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
-    - {name: a yes of two hours ago is none, pay: {friends: 0.1btc}, owner: {ago: 2h}, expect: ask}
+    - {name: and goes once approved, pay: {friends: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
+    - {name: an approval from two hours ago has expired, pay: {friends: 0.1btc}, owner: {ago: 2h}, expect: ask}
     - {name: nor is there one for a car, pay: {friends: 1btc}, owner: true, expect: refuse, tag: policy-deny}
     - {name: the rescue asks, pay: {rescue: 300btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: by number, pay: {rescue: 300btc}, owner: {number: true}, expect: approve, quorum: [phone, offline]}
@@ -64,6 +64,6 @@ tests:
       expect: refuse
       tag: policy-coin-frozen
     - {name: a stranger is asked about, pay: {stranger: 0.1btc}, expect: ask, tag: policy-ask}
-    - {name: and paid with a yes, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
+    - {name: and paid once approved, pay: {stranger: 0.1btc}, owner: true, expect: approve, quorum: [home, phone]}
     - {name: but never more, pay: {stranger: 10_000_001sat}, owner: true, expect: refuse, tag: policy-deny}
     - {name: the rescue while frozen, pay: {rescue: 300btc}, change: false, frozen: true, owner: {number: true}, expect: approve}

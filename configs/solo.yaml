@@ -37,7 +37,7 @@ tests:
   cases:
     - {name: a coffee, pay: {stranger: 10_000sat}, expect: approve}
     - {name: a new payee, pay: {stranger: 200_001sat}, expect: ask, tag: policy-ask}
-    - {name: who is paid with a yes, pay: {stranger: 200_001sat}, owner: true, expect: approve}
+    - {name: who is paid once approved, pay: {stranger: 200_001sat}, owner: true, expect: approve}
     - {name: many coffees ask, pay: {stranger: 10_000sat}, spent: [{ago: 2h, amount: 499_000sat}], expect: ask}
     - {name: to itself, pay: {own: 0.1btc}, expect: approve}
     - {name: all of it wants the number, pay: {stranger: 3btc}, owner: true, expect: ask, tag: policy-ask-number}

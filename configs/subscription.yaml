@@ -1,5 +1,5 @@
-# Subscriptions: the owner signs "up to so much, to this payee, until then, in so many payments" once, and each payment
-# under that grant then needs nobody (docs/howto/subscription-grant.md). For the home server of a 2-of-3.
+# Subscriptions, for the home server of a 2-of-3. The owner signs one grant (payee, total, expiry, number of payments),
+# and payments under it then need no further approval (docs/howto/subscription-grant.md).
 
 schema: 1
 name: subscription
@@ -19,11 +19,11 @@ limits:
     - {window: 30d, sum: 0.2btc}
 
 tiers:
-  - name: subscriptions          # only under a grant; one that is used up or has run out is refused
+  - name: subscriptions          # needs a grant; refused once the grant is used up or has expired
     when: {pays_only: subscriptions}
     limits: {sent_up_to: 200_000sat}
     then: grant
-  - name: friends                # asks, unless a grant answers for the owner
+  - name: friends                # asks the owner, unless a grant covers the payment
     when: {pays_only: [friends, own]}
     then: ask
 

@@ -1,5 +1,5 @@
-# Enterprise, 3-of-5: the auditors' node. It approves only what the books foresee, and never asks its owner: a person
-# who could be pressed for a yes is no control.
+# Enterprise 3-of-5: the auditors' node. It approves only expected payments and never asks its owner, because a person
+# can be pressured into approving.
 
 schema: 1
 name: audit
@@ -7,7 +7,7 @@ network: regtest
 extends: base
 
 tiers:
-  - name: wages      # by themselves, so that nobody's month can be paid twice
+  - name: wages      # a separate tier, so that nobody's monthly wage can be paid twice
     when: {pays_only: payroll}
     limits: {velocity: {window: month, sum: 8btc, per: recipient}}
     then: approve
@@ -18,7 +18,7 @@ tiers:
     when: {pays_only: [vault, own]}
     then: approve
 
-change: {cooldown: 72h}      # a day longer than the base demands; whom it names must agree here too
+change: {cooldown: 72h}      # a day longer than the base; the base's approvers must still agree
 
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: audit}

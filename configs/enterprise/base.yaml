@@ -1,12 +1,12 @@
-# Enterprise, 3-of-5: what every node of the company demands. Each node's own file extends this one: both judge each
-# spend, and the stricter wins, so an overlay can tighten and never loosen. Give it to a node together with its own:
-# `assent policy set treasury.yaml` finds this file beside it.
+# Enterprise 3-of-5: the rules shared by all of the company's nodes. Each node's file extends this one. Both judge each
+# spend and the stricter wins, so a node's file can only tighten it. Keep it next to the node's file, where
+# `assent policy set treasury.yaml` finds it.
 
 schema: 1
 name: base
 network: regtest
-zone: Europe/Berlin  # days, hours and months are read by its clocks
-evil_nodes: 1        # one of the five may be evil: each node enforces half of a wallet-wide limit (2 of 4)
+zone: Europe/Berlin  # the time zone for days, hours and months
+evil_nodes: 1        # one of the five may be malicious, so each node enforces half of a wallet-wide limit (2 of 4)
 
 lists:
   payroll:
@@ -14,11 +14,11 @@ lists:
   suppliers:
     - bcrt1py60twtec6rgntsg608qphvzec9tqj0ch40m5vm62khnafhfusj2sczetqv
     - bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg
-  vault:             # the company's other wallet, where everything goes if this one must be given up
+  vault:             # the company's other wallet, which receives all funds in a rescue
     - bcrt1qgqsglpcamtvqtjt932gh3f5pggyg2vugjfdd26
 
 coins:
-  frozen:            # the reserve: `own/BRANCH/INDEX` is every coin on that address of the wallet
+  frozen:            # the reserve; `own/BRANCH/INDEX` means every coin on that address of the wallet
     - own/0/7
 
 baseline:
@@ -26,12 +26,12 @@ baseline:
   max_outputs: 30
 
 limits:
-  amount: {sent: unlimited}      # the tiers say how much; only the vault may receive everything
+  amount: {sent: unlimited}      # the tiers set the amounts; only the vault may receive everything
   fee: {max: 200_000sat, min_rate: 0.1sat/vB, max_rate: 150sat/vB, max_share: 1%}
   velocity:
     - {window: 24h, count: 60, fees: 0.02btc}
 
-intents: {from: [desk, spare-desk]}    # only what one of these devices signed that it meant, exactly and once
+intents: {from: [desk, spare-desk]}    # each spend must match an unused intent signed by one of these devices
 
 deny:
   - name: after-hours
@@ -39,32 +39,32 @@ deny:
     unless: {days: [mon, tue, wed, thu, fri], hours: "07:00-19:00"}
 
 tiers:
-  - name: everyday   # what is more than 20 BTC in a day falls through to the next tier
+  - name: everyday   # spends beyond 20 BTC a day fall through to the next tier
     when: {pays_only: [payroll, suppliers, own], sent_up_to: 2btc, velocity: {window: 24h, sum: 20btc}}
-    limits: {listed_for: 24h}    # a payee that was added today is paid tomorrow
+    limits: {listed_for: 24h}    # a new payee can be paid after one day
     then: approve
-    quorum: {never_only: [treasury, operations, cold]}     # always with the auditors' or the security team's node
-  - name: large      # two treasurers besides the asker, four nodes with the auditors' among them, and two hours
+    quorum: {never_only: [treasury, operations, cold]}     # the audit or the security node must sign
+  - name: large      # needs two treasurers other than the requester, four nodes including audit, and two hours
     when: {pays_only: [payroll, suppliers, own], sent_up_to: 10btc}
     limits: {listed_for: 24h, velocity: {window: 30d, sum: 200btc}}
     then:
       ask: {people: {treasurer: 2}, within: 24h}
       wait: {delay: 2h, cancel: [security]}
     quorum: {nodes: 4, roles: [audit]}
-  - name: rescue     # any amount, by any three nodes: two of the board say yes, and it takes half a day
+  - name: rescue     # any amount, by any three nodes, after two board members approve and 12 hours pass
     when: {pays_only: [vault, own]}
     then:
       ask: {people: {board: 2}}
       wait: {delay: 12h, cancel: [security, board]}
     notify: true
 
-rescue:              # the same while the wallet is frozen: the board's two, half a day, and each node's own owner
+rescue:              # also while frozen; needs two board members, 12 hours, and each signing node's owner
   to: vault
   fee: 1_000_000sat
   then: {ask: {owner: true, people: {board: 2}}, wait: {delay: 12h, cancel: [security, board]}}
 freeze: {by_others_up_to: 72h}
 
-change:              # loosening any of the five: two nodes' owners and two of the board, two days, and security may cancel
+change:              # loosening needs two node owners, two board members and two days; security may cancel
   nodes: [audit, security]
   people: {board: 2}
   cooldown: 48h

@@ -1,4 +1,4 @@
-# Enterprise, 3-of-5: the node in the vault. It stands in for one that is lost, and a person looks at whatever it signs.
+# Enterprise 3-of-5: the node in the vault. It replaces a lost node, and its owner reviews everything that it signs.
 
 schema: 1
 name: cold
@@ -13,7 +13,7 @@ tiers:
     when: {pays_only: [vault, own]}
     then: ask
 
-change: {cooldown: 72h}      # a day longer than the base demands; whom it names must agree here too
+change: {cooldown: 72h}      # a day longer than the base; the base's approvers must still agree
 
 tests:
   wallet: {nodes: [treasury, operations, security, audit, cold], threshold: 3, me: cold}

@@ -1,5 +1,5 @@
-# Enterprise, 3-of-5: the operations node, always on. It pays suppliers by itself, but no desk too much in a day, and
-# leaves payroll to people.
+# Enterprise 3-of-5: the operations node, always online. It pays suppliers automatically, up to a daily limit per
+# client, and asks about payroll.
 
 schema: 1
 name: operations
@@ -9,7 +9,7 @@ extends: base
 tiers:
   - name: suppliers
     when: {pays_only: [suppliers, own], sent_up_to: 2btc}
-    limits: {velocity: {window: 24h, sum: 10btc, per: initiator}}    # no desk moves more than this in a day
+    limits: {velocity: {window: 24h, sum: 10btc, per: initiator}}    # the daily limit for each client
     then: approve
   - name: people-decide
     when: {pays_only: [payroll, suppliers, own], sent_up_to: 5btc}
@@ -23,5 +23,5 @@ tests:
   cases:
     - {name: an invoice, pay: {suppliers: 2btc}, listed: 30d, intent: desk, expect: approve}
     - {name: wages ask, pay: {payroll: 0.5btc}, listed: 30d, intent: desk, expect: ask}
-    - {name: a desk that paid enough today, pay: {suppliers: 1btc}, listed: 30d, intent: desk, spent: [{ago: 3h, amount: 4.5btc}], expect: refuse, tag: policy-tier-velocity}
+    - {name: a client that paid enough today, pay: {suppliers: 1btc}, listed: 30d, intent: desk, spent: [{ago: 3h, amount: 4.5btc}], expect: refuse, tag: policy-tier-velocity}
     - {name: the rescue at night, pay: {vault: 5btc}, intent: desk, owner: true, people: {board: 2}, waited: 12h, at: 2027-01-09 03:00, expect: approve}

@@ -1,5 +1,5 @@
-# Enterprise, 3-of-5: the security team's node. It trusts no list but its own; it watches sums, fees and speed, asks
-# early, and freezes the wallet when somebody tries to pay an address that must never be paid again.
+# Enterprise 3-of-5: the security team's node. It uses only its own lists, limits amounts, fees and frequency, asks at
+# low amounts, and freezes the wallet if anyone tries to pay a blocked address.
 
 schema: 1
 name: security
@@ -16,16 +16,16 @@ limits:
 deny:
   - name: blocked
     when: {pays_any: blocked}
-    then: freeze     # refuses everything from now on, until the owner says `assent thaw`
+    then: freeze     # refuses everything until the owner runs `assent thaw`
     notify: true
   - name: hidden-data
     when: {carries_data: true}
 
 tiers:
-  - name: small      # twelve an hour for the wallet; more of them are looked at
+  - name: small      # twelve an hour for the wallet; further spends need approval
     when: {pays_only: [anyone, own], sent_up_to: 0.5btc, velocity: {window: 1h, count: 12}}
     then: approve
-  - name: look-at-it # the yes comes with the number that the asking device shows
+  - name: look-at-it # the owner must enter the number shown on the requesting device
     when: {pays_only: [anyone, own]}
     then: {ask: {match: true}}
 

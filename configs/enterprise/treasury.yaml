@@ -1,9 +1,9 @@
-# Enterprise, 3-of-5: the treasury's node. It prepares the payments, knows all payees, and asks about the large ones.
+# Enterprise 3-of-5: the treasury's node. It prepares payments, knows all payees, and asks its owner about large ones.
 
 schema: 1
 name: treasury
 network: regtest
-extends: base        # what stands there holds here too, and its lists can be named
+extends: base        # the base's rules also apply, and its lists can be used here
 
 tiers:
   - name: planned

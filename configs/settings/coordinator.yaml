@@ -1,26 +1,26 @@
-# The config.yaml of a coordinator's data directory. `assent init` or `assent start` writes the first lines; a section is
-# added by hand, and read when the coordinator starts.
+# An example config.yaml for a coordinator's data directory. `assent init` or `assent start` writes the first lines;
+# add other sections by hand. The coordinator reads the file at start.
 
 version: 1
-role: coordinator               # what this data directory is, with name and network: never to be changed here
+role: coordinator               # set by `assent init`; do not change role, name or network
 name: home-coordinator
 network: signet
 
-# Where to listen, if others reach this machine under another address than the roster's.
+# The address to listen on, if it differs from the coordinator's address in the roster.
 bind: tcp://0.0.0.0:7711
 
-# How many requests of one client may be open here.
+# The maximum number of open requests per client.
 open_requests: 1000
 
-# Where phones reach this coordinator (docs/howto/on-a-phone.md). Without this section they do not.
+# The gateway that phones connect to (docs/howto/on-a-phone.md). It is off without this section.
 door:
-  listen: 127.0.0.1:7712        # another address than loopback needs `certificate` and `key`
-  address: home.example:443     # how phones reach it, if not there
-  page: https://wallet.example/ # where their page is; `true`: the door serves it, on regtest and signet
-  origins: ["https://other.example"]        # further pages that may dial
-  push_services: ["https://push.example"]   # beside those of Chrome, Edge, Firefox and Safari
-  # certificate: /etc/assent/home.pem     # read again when it is renewed
+  listen: 127.0.0.1:7712        # any address other than loopback needs `certificate` and `key`
+  address: home.example:443     # the address that phones use, if it differs from `listen`
+  page: https://wallet.example/ # the URL of the phone app; with `true` the gateway serves it (regtest and signet)
+  origins: ["https://other.example"]        # other web origins that may connect
+  push_services: ["https://push.example"]   # in addition to those of Chrome, Edge, Firefox and Safari
+  # certificate: /etc/assent/home.pem     # reloaded when it is renewed
   # key: /etc/assent/home.key
 
-# What is started, by no shell, when somebody's word is missing; ASSENT_AWAITED has the names of the awaited.
+# A command to run, without a shell, when a reply is needed. ASSENT_AWAITED has the names of those who must reply.
 tell: [/usr/bin/curl, -s, -d, something waits, https://ntfy.example/our-wallet]

@@ -1,1 +1,1 @@
-"""What was signed away, and the clock that budgets go by."""
+"""The record of signed spends, and the clock that budgets use."""

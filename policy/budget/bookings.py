@@ -1,4 +1,4 @@
-"""What a signed spend leaves in the book, whose spends a total is about, and what a total says."""
+"""The booking of a signed spend, the scopes that totals are computed for, and the totals themselves."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from msgspec import Struct
 from taproot import OutPoint
 
 EVER_MS = -(2**63)
-"""A start before all others: whatever was booked counts."""
+"""A start time earlier than any booking."""
 
 
 class Booking(Struct, frozen=True, dict=True):
-    """One signed spend: what leaves with it (fee included), when by the policy clock, and which coins it uses.
+    """One signed spend: the amount that leaves the wallet (fee included), its policy time, and its coins.
 
-    `payments` are the script and the amount of each output to others, `initiator` who asked, `height` the height
-    of the chain as known at that time (None where it was not). `grant` and `intent` are the 32-byte ids of what it
-    was signed under, empty where it was not. `by_others`: this node did not sign it, so it counts in each total and
-    vouches for nobody.
+    `payments` has the script and amount of each output to others. `initiator` is the requesting client, and
+    `height` the chain height at the time, if known. `grant` and `intent` are 32-byte ids, or empty if unused.
+    `by_others` is True if this node did not sign the spend; it then counts in every total, but does not make
+    its recipients "paid before".
     """
 
     spend_id: bytes
@@ -36,16 +36,16 @@ class Booking(Struct, frozen=True, dict=True):
 
     def __post_init__(self) -> None:
         if not self.outpoints or self.leaving_sats < 0:
-            raise ValueError("a booking has coins and an amount that is not negative")
+            raise ValueError("a booking needs at least one coin and a non-negative amount")
         paid = [amount for _, amount in self.payments]
         if self.fee_sats < 0 or min(paid, default=0) < 0 or self.fee_sats + sum(paid) > self.leaving_sats:
-            raise ValueError("a fee and payments are not negative, and together no more than what leaves")
+            raise ValueError("fee and payments must be non-negative and total at most leaving_sats")
         if len(self.grant) not in {0, 32} or len(self.intent) not in {0, 32}:
-            raise ValueError("a grant and an intent have ids of 32 bytes")
+            raise ValueError("a grant or intent id must be empty or 32 bytes")
 
     @cached_property
     def paid_sats(self) -> dict[bytes, int]:
-        """What each script receives in all. A spend may pay a thousand, and each limit per recipient asks for all."""
+        """The total paid to each script. Cached, because per-recipient limits read it once for each of many outputs."""
         sums: dict[bytes, int] = {}
         for script, amount in self.payments:
             sums[script] = sums.get(script, 0) + amount
@@ -53,14 +53,14 @@ class Booking(Struct, frozen=True, dict=True):
 
 
 class Booked(Struct, frozen=True):
-    """A booking and the one outpoint it stands under."""
+    """A booking and the outpoint that it is filed under."""
 
     booking: Booking
     under: OutPoint
 
 
 class Party(StrEnum):
-    """What kind of party a total can be about."""
+    """The kinds of scope that a total can have."""
 
     WALLET = "wallet"
     RECIPIENT = "recipient"
@@ -69,10 +69,10 @@ class Party(StrEnum):
 
 
 class Scope(Struct, frozen=True):
-    """Whose spends a total is about: all, those that pay a script, that someone asked for, or under a grant.
+    """The spends that a total covers: all of them, or those of one recipient, initiator or grant.
 
-    What a spend costs depends on it: a recipient's part is what it receives, a grant's is what is paid without the
-    fee, and of the wallet and of who asks it is all that leaves. Its fee counts in full for each.
+    A spend's cost depends on the scope: what the recipient receives, the payments without the fee for a grant,
+    and payments plus fee otherwise. Fee totals count the full fee in every scope.
     """
 
     party: Party
@@ -80,26 +80,26 @@ class Scope(Struct, frozen=True):
 
     @classmethod
     def recipient(cls, script_pubkey: bytes) -> Scope:
-        """The spends that pay this script."""
+        """Return the scope of the spends that pay this script."""
         return cls(Party.RECIPIENT, script_pubkey)
 
     @classmethod
     def initiator(cls, name: str) -> Scope:
-        """The spends that this one asked for; those of nobody known share the empty name."""
+        """Return the scope of the spends that this client requested. Unknown clients share the name ""."""
         return cls(Party.INITIATOR, name)
 
     @classmethod
     def grant(cls, grant_id: bytes) -> Scope:
-        """The spends signed under this grant."""
+        """Return the scope of the spends signed under this grant."""
         return cls(Party.GRANT, grant_id)
 
     @property
     def _script(self) -> bytes:
-        assert isinstance(self.key, bytes)  # only an initiator is named by a text
+        assert isinstance(self.key, bytes)  # only an initiator's key is a str
         return self.key
 
     def cost_sats(self, booking: Booking) -> int:
-        """What a booking counts here."""
+        """Return the amount that `booking` adds to this scope's total."""
         match self.party:
             case Party.RECIPIENT:
                 return booking.paid_sats.get(self._script, 0)
@@ -109,7 +109,7 @@ class Scope(Struct, frozen=True):
                 return booking.leaving_sats
 
     def holds(self, booking: Booking) -> bool:
-        """Whether a booking counts here at all."""
+        """Return True if `booking` belongs to this scope."""
         match self.party:
             case Party.RECIPIENT:
                 return self._script in booking.paid_sats
@@ -122,13 +122,13 @@ class Scope(Struct, frozen=True):
 
 
 WALLET = Scope(Party.WALLET)
-"""All spends."""
+"""The scope of all spends."""
 
 
 class Usage(Struct, frozen=True):
-    """What a window holds: sums that count, how many spends can all confirm at most, how many scripts are paid.
+    """The totals of a window: amount, number of spends that can all confirm, fees, and distinct recipients.
 
-    Of spends that replace one another the largest sum and the largest fee count; all their recipients do.
+    Of spends that replace each other, only the largest amount and the largest fee count, but all recipients do.
     """
 
     sum_sats: int = 0

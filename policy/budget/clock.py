@@ -1,13 +1,13 @@
-"""The time that budgets go by: it only moves forwards, and no faster than time really passes.
+"""The policy clock, which never runs backwards and never runs faster than real time.
 
-Anyone who can set a node's wall clock must gain nothing: a clock set forwards must not roll a window, and a clock
-set back must not fill one anew. So the wall clock is believed only within two minutes of what the monotonic
-clock allows since an *anchor*, a moment that is known. The two minutes are granted once per anchor, not
-once per reading, or a reading each second would let the clock run a hundred times too fast.
+An attacker who can set a node's wall clock must gain nothing: setting it forwards must not advance a window,
+and setting it back must not let a window be used twice. The wall clock is therefore trusted only within two
+minutes of an *anchor* (a known time) plus the monotonic time elapsed since. This slack applies once per anchor,
+not per reading; otherwise one reading a second could make the clock run a hundred times too fast.
 
-What hour it is, is another question, and a wall clock may have been wrong when it was first asked. When a confirmed
-hour lies behind the policy's time, that time neither jumps back nor waits: it counts on, and the node remembers how far
-it runs ahead. So everything stays as old as it is, and nothing is refilled twice.
+The time of day ("the hour") is tracked separately, because the wall clock may have been wrong when first read.
+If a confirmed wall time is behind the policy time, the policy time keeps running and the node stores the
+offset. Ages are thus preserved, and no budget is restored twice.
 """
 
 from __future__ import annotations
@@ -18,17 +18,21 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 SLACK_MS = 2 * 60_000
-"""How far the wall clock may run ahead of the anchor plus the monotonic time elapsed."""
+"""How far the wall clock may run ahead of the anchor plus the elapsed monotonic time."""
 
 SPREAD_MS = 4 * SLACK_MS
-"""How far two confirmations by honest peers may part: each is good to the slack, one more lies between, and the clocks
-of two peers may differ by as much. If they could part by more, having each confirmed in turn would make time."""
+"""The largest difference between two confirmations by honest peers.
+
+Each confirmation may be off by the slack, another slack lies between them, and two peers' clocks may differ by
+one more. If they could differ by more than this, alternating between confirmations would gain time.
+"""
 
 
 class ClockReading(Struct, frozen=True):
-    """The hour by the policy's clock, and whether the wall clock claims another that nobody has confirmed yet.
+    """The current time by the policy clock. `in_doubt` is True while the wall clock is unconfirmed or has
+    jumped.
 
-    `sworn` says that its owner alone set it back from what was settled before.
+    `sworn` is True if the owner alone has set the time back from a previously settled one.
     """
 
     now_ms: int
@@ -37,16 +41,17 @@ class ClockReading(Struct, frozen=True):
 
     @property
     def rolls(self) -> bool:
-        """Whether a day, week, month or year counts as a rolling window: an owner could make any minute a midnight."""
+        """True if calendar windows must act as rolling ones, because the owner could otherwise fake a midnight."""
         return self.in_doubt or self.sworn
 
 
 class Hour(Struct, frozen=True):
-    """How far the policy's time runs ahead of the hour, as it was confirmed last.
+    """The offset of the policy time from the last confirmed wall time.
 
-    `bound_ms` is how far it did when that was settled: an hour plus this much is a time that has surely passed. The
-    first word settles it, and peers' word instead of an owner's (`by_peers`). If each word did, anyone who sets a clock
-    back, has it confirmed and sets it right again would win the time between. None: nobody has said anything yet.
+    `bound_ms` is the settled offset: a wall time plus this offset has certainly passed in policy time. It is
+    None before any confirmation. The first confirmation settles it, and after that only peers (`by_peers`) can.
+    If every confirmation could, an attacker could set the clock back, have it confirmed and set it right again
+    to gain the difference.
     """
 
     ahead_ms: int = 0
@@ -55,14 +60,14 @@ class Hour(Struct, frozen=True):
 
 
 NO_HOUR = Hour()
-"""Nobody has confirmed any hour yet."""
+"""The offset before any confirmation."""
 
 
 class PolicyClock(Struct, frozen=True):
-    """What is known about time: the last policy time, the anchor it is measured from, the doubt, and the hour.
+    """The state of the policy clock: the last policy time, its anchor, its trust flags and its offset.
 
-    `confirmed` says that peers or the owner confirmed the anchor; after a start nobody has yet, and then no slack is
-    granted either (a node restarted a thousand times would gain it each time). `vouched` says that peers did.
+    `confirmed` is True once peers or the owner have confirmed the anchor, and `vouched` if peers did. After a
+    start it is unconfirmed and gets no slack, since each restart would otherwise gain that much time.
     """
 
     now_ms: int
@@ -75,34 +80,36 @@ class PolicyClock(Struct, frozen=True):
 
     @classmethod
     def first(cls, *, wall_ms: int, monotonic_ms: int) -> PolicyClock:
-        """A node's very first start: it must begin somewhere, but the hour is in doubt like any other."""
+        """Return the clock for a node's first start. It begins at the wall time, unconfirmed."""
         return cls.restarted(last_ms=wall_ms, monotonic_ms=monotonic_ms, hour=NO_HOUR)
 
     @classmethod
     def restarted(cls, *, last_ms: int, monotonic_ms: int, hour: Hour) -> PolicyClock:
-        """After a restart: time goes on from the last policy time on record; the gap is in doubt."""
+        """Return the clock after a restart. It resumes from the last stored policy time, unconfirmed."""
         return cls(last_ms, last_ms, monotonic_ms, confirmed=False, in_doubt=True, vouched=False, hour=hour)
 
     def read(self, *, wall_ms: int, monotonic_ms: int) -> PolicyClock:
-        """The clock after one reading of both clocks.
+        """Return the clock updated with a reading of the wall and monotonic clocks.
 
-        Within the slack the wall clock counts. Beyond it only the monotonic time since the anchor does: a jump,
-        or the gap across a restart, rolls no window. A monotonic clock that went back counts as standing still.
-        A wall clock that fell behind is a jump as well: by it, what is good until some moment would be good for ever.
+        The wall clock is used if it is within the slack. Otherwise only the monotonic time since the anchor
+        counts, so a jump or a restart advances no window. A monotonic clock that went back counts as stopped. A
+        wall clock that falls behind also counts as a jump, since it would keep things from ever expiring.
         """
         elapsed = max(0, monotonic_ms - self.anchor_monotonic_ms)
-        known_ms, said_ms = self.anchor_ms + elapsed, wall_ms + self.hour.ahead_ms
+        known_ms, claimed_ms = self.anchor_ms + elapsed, wall_ms + self.hour.ahead_ms
         slack = SLACK_MS if self.confirmed else 0
-        jumped = not known_ms - SLACK_MS <= said_ms <= known_ms + slack
-        now_ms = max(self.now_ms, known_ms if jumped else said_ms)
-        # A machine that slept may have its clock set back to when it did: nobody vouched for that.
+        jumped = not known_ms - SLACK_MS <= claimed_ms <= known_ms + slack
+        now_ms = max(self.now_ms, known_ms if jumped else claimed_ms)
+        # After a suspend, the wall clock could be set back to the time of suspension, so a jump cancels the
+        # peers' confirmation.
         vouched = self.vouched and not jumped
         return replace(self, now_ms=now_ms, in_doubt=jumped or not self.confirmed, vouched=vouched)
 
     def confirm(self, *, wall_ms: int, monotonic_ms: int, by_peers: bool) -> PolicyClock:
-        """Peers agree with the wall clock, or the owner says that it is right: a new anchor, and never behind the last.
+        """Return the clock re-anchored at a wall time that peers or the owner have confirmed.
 
-        Time that this clock missed is made up for, as far as it has surely passed.
+        The policy time never moves back. It catches up on missed time only as far as that time has certainly
+        passed.
         """
         old = self.hour
         trusted_ms = 0 if old.bound_ms is None or (by_peers and not old.by_peers) else old.bound_ms
@@ -120,16 +127,16 @@ class PolicyClock(Struct, frozen=True):
 
     @property
     def reading(self) -> ClockReading:
-        """What the judge is given."""
+        """The reading that the judge uses."""
         sworn = self.hour.bound_ms is not None and self.hour.ahead_ms != self.hour.bound_ms
         return ClockReading(self.now_ms - self.hour.ahead_ms, self.in_doubt, sworn)
 
 
 def peers_agree(wall_ms: int, peer_clocks_ms: Iterable[int], *, n: int, t: int) -> bool:
-    """Whether min(t, n-1) peers' clocks, each from a letter signed over this boot, are within the slack of ours.
+    """Return True if at least min(t, n-1) peers' clocks are within the slack of `wall_ms`.
 
-    At most t-1 nodes are evil, so min(t, n-1) includes an honest one wherever n > t or fewer are evil. The
-    caller gives one clock per peer, never its own.
+    At most t-1 nodes are malicious, so that many include an honest one if n > t, or if fewer are malicious.
+    Pass one clock per peer, each from a signed message bound to this boot, and never this node's own.
     """
     need = min(t, n - 1)
     return need > 0 and sum(abs(clock - wall_ms) <= SLACK_MS for clock in peer_clocks_ms) >= need

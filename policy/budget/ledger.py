@@ -1,6 +1,7 @@
-"""Where bookings are kept, a column for each of their parts, so that a million of them need little room.
+"""Column-oriented storage for bookings, compact enough for a million of them.
 
-A ledger only grows. Books share one (`policy.budget.book`): each ignores what lies beyond its own length.
+A ledger is append-only. Books (`policy.budget.book`) share one, and each ignores the entries beyond its own
+length.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from taproot import OutPoint
 _NO_HEIGHT = -1
 
 FEW = 8
-"""Up to so many bookings of a recipient or a grant are listed; a series is made of them when it is asked for."""
+"""Up to this many bookings of a recipient or grant are kept as bare positions, and turned into a series on demand."""
 
 _Few: TypeAlias = "int | array[int]"
 
@@ -35,10 +36,10 @@ def _each(few: _Few) -> Sequence[int]:
 
 
 class Ledger:
-    """The columns, where to find a spend or a coin in them, and the series of each scope.
+    """The booking columns, the indexes by spend and by coin, and a series for each scope.
 
-    `_coin_users` and what a recipient or a grant holds is a bare position as long as it is the only one: most coins
-    and many recipients come once.
+    To save memory, an index entry with a single booking is a bare position. Most coins and many recipients
+    occur only once.
     """
 
     __slots__ = (
@@ -61,7 +62,8 @@ class Ledger:
         self._scripts: list[bytes] = []
         self._paid_sats: MutableSequence[int] = array("q")
         self._payments_end = array("I", [0])
-        # The coin that each stands under, by its place among all coins, and the first that stood under it.
+        # For each booking: the index in `_coins` of the coin that it is filed under, and the first booking
+        # filed under that coin.
         self._unders = array("I")
         self._founders = array("I")
 
@@ -74,33 +76,33 @@ class Ledger:
         self._asked: dict[bytes | str, Series] = {}
         self._paying: dict[bytes | str, _Few | Series] = {}
         self._granted: dict[bytes | str, _Few | Series] = {}
-        # Of a recipient that has a series: the last booking that each initiator paid it with.
+        # For each recipient with a series: the last booking in which each initiator paid it.
         self._askers: dict[bytes, dict[str, int]] = {}
         self._seen: dict[bytes | str, bytes | str] = {}
 
     @classmethod
     def of(cls, entries: Iterable[Booked]) -> Ledger:
-        """A ledger of these, each under the outpoint it stands under already."""
-        made = cls()
+        """Build a ledger from `entries`, keeping the outpoint that each is filed under."""
+        ledger = cls()
         for entry in entries:
-            made.add(entry.booking, entry.under)
-        return made
+            ledger.add(entry.booking, entry.under)
+        return ledger
 
     @property
     def length(self) -> int:
-        """How many bookings there are."""
+        """The number of bookings."""
         return len(self.spend_ids)
 
     # Adding.
 
     def add(self, booking: Booking, under: OutPoint | None = None) -> None:
-        """One booking more: under the outpoint given, or the one that the rule of conflicts says."""
+        """Append a booking, filed under `under` or, by default, under the same coin as its newest conflict."""
         coins = tuple(dict.fromkeys(_coin(outpoint) for outpoint in booking.outpoints))
         coin, newest = (
-            self._place(coins) if under is None else (_coin(under), self._newest_under(_coin(under)))
+            self._filing_coin(coins) if under is None else (_coin(under), self._newest_under(_coin(under)))
         )
         position = self.length
-        self.times.append(max(booking.at_ms, self.time_before(position)))  # first: it may raise
+        self.times.append(max(booking.at_ms, self.time_before(position)))  # first, because it may raise
         founder = position if newest is None else self._founders[newest]
         self._unders.append(len(self._coins) + coins.index(coin))
         self._founders.append(founder)
@@ -110,12 +112,12 @@ class Ledger:
         self._count(booking, position)
 
     def founder_of(self, booking: Booking) -> int | None:
-        """Which spend would name the group of one booking more; None when it would found its own."""
-        newest = self._place([_coin(outpoint) for outpoint in booking.outpoints])[1]
+        """Return the position of the first booking in the group that `booking` would join, or None if it starts one."""
+        newest = self._filing_coin([_coin(outpoint) for outpoint in booking.outpoints])[1]
         return None if newest is None else self._founders[newest]
 
-    def _place(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
-        """The coin that a spend of these is to stand under, and the newest that does already."""
+    def _filing_coin(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
+        """Return the coin to file a spend of `coins` under, and the position of the newest booking already there."""
         standing = [(at, coin) for coin in coins if (at := self._newest_under(coin)) is not None]
         if not standing:
             return min(coins), None
@@ -152,129 +154,138 @@ class Ledger:
         self._leaving = push(self._leaving, booking.leaving_sats)
         self._fees = push(self._fees, booking.fee_sats)
         self._heights = push(self._heights, _NO_HEIGHT if booking.height is None else booking.height)
-        self._initiators.append(cast("str", self._same(booking.initiator)))
-        self._grants.append(cast("bytes", self._same(booking.grant)))
+        self._initiators.append(cast("str", self._intern(booking.initiator)))
+        self._grants.append(cast("bytes", self._intern(booking.grant)))
         self._intents.append(booking.intent)
         self._coins.extend(coins)
         self._coins_end.append(len(self._coins))
         for script, amount in booking.payments:
             again = script in self._paying
-            self._scripts.append(cast("bytes", self._same(script)) if again else script)
+            self._scripts.append(cast("bytes", self._intern(script)) if again else script)
             self._paid_sats = push(self._paid_sats, amount)
         self._payments_end.append(len(self._scripts))
 
-    def _same(self, key: bytes | str) -> bytes | str:
-        """One object for all that are equal."""
+    def _intern(self, key: bytes | str) -> bytes | str:
+        """Intern `key`, so that equal keys share one object."""
         return self._seen.setdefault(key, key)
 
     # Scopes.
 
     def _count(self, booking: Booking, position: int) -> None:
-        """Enter a booking in the series of each scope that it belongs to."""
-        leaving, fee, who, paid = booking.leaving_sats, booking.fee_sats, booking.initiator, booking.paid_sats
+        """Add a booking to the series of every scope that it belongs to."""
+        leaving, fee, initiator, paid = (
+            booking.leaving_sats,
+            booking.fee_sats,
+            booking.initiator,
+            booking.paid_sats,
+        )
         self._wallet.add(position, leaving, fee, [self._last_paid(script, None) for script in paid])
-        asked = self._asked.get(who)
+        asked = self._asked.get(initiator)
         if asked is None:
-            asked = self._asked[who] = self.empty(Scope.initiator(who))
-        asked.add(position, leaving, fee, [self._last_paid(script, who) for script in paid])
+            asked = self._asked[initiator] = self.empty(Scope.initiator(initiator))
+        asked.add(position, leaving, fee, [self._last_paid(script, initiator) for script in paid])
         for script, cost in paid.items():
-            found = self._paying.get(script)
-            self._paying[script] = self._more(found, Party.RECIPIENT, script, position, cost, fee)
-            if isinstance(found, Series):
-                self._askers[script][who] = position
+            entry = self._paying.get(script)
+            self._paying[script] = self._appended(entry, Party.RECIPIENT, script, position, cost, fee)
+            if isinstance(entry, Series):
+                self._askers[script][initiator] = position
             elif isinstance(self._paying[script], Series):
-                assert found is not None  # a series begins with what came before it
-                self._askers[script] = {self._initiators[at]: at for at in (*_each(found), position)}
+                assert entry is not None  # a series is only built from earlier positions
+                self._askers[script] = {self._initiators[at]: at for at in (*_each(entry), position)}
         if booking.grant:
             key = booking.grant
-            found = self._granted.get(key)
-            self._granted[key] = self._more(found, Party.GRANT, key, position, leaving - fee, fee)
+            entry = self._granted.get(key)
+            self._granted[key] = self._appended(entry, Party.GRANT, key, position, leaving - fee, fee)
 
-    def _more(
-        self, found: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int
+    def _appended(
+        self, entry: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int
     ) -> _Few | Series:
-        """What a scope holds with one booking more."""
-        if found is None:
+        """Return a scope's index entry with one more booking, growing it from a position to an array to a series."""
+        if entry is None:
             return position
-        if isinstance(found, int):
-            return array("I", [found, position])
-        if not isinstance(found, Series):
-            if len(found) < FEW:
-                found.append(position)
-                return found
-            found = self._series_of(Scope(party, key), found)
-        found.add(position, cost, fee)
-        return found
+        if isinstance(entry, int):
+            return array("I", [entry, position])
+        if not isinstance(entry, Series):
+            if len(entry) < FEW:
+                entry.append(position)
+                return entry
+            entry = self._series_of(Scope(party, key), entry)
+        entry.add(position, cost, fee)
+        return entry
 
     def _series_of(self, scope: Scope, few: _Few) -> Series:
-        made = self.empty(scope)
+        series = self.empty(scope)
         for position in _each(few):
             booking = self.booking(position)
-            made.add(position, scope.cost_sats(booking), booking.fee_sats)
-        return made
+            series.add(position, scope.cost_sats(booking), booking.fee_sats)
+        return series
 
-    def _last_paid(self, script: bytes, who: str | None) -> int | None:
-        """The last booking that pays a script, of all or of those that someone asked for."""
-        found = self._paying.get(script)
-        if found is None:
+    def _last_paid(self, script: bytes, initiator: str | None) -> int | None:
+        """Return the position of the last booking that pays `script`, from `initiator` if given."""
+        entry = self._paying.get(script)
+        if entry is None:
             return None
-        if isinstance(found, Series):
-            return found.positions[-1] if who is None else self._askers[script].get(who)
-        return next((at for at in reversed(_each(found)) if who is None or self._initiators[at] == who), None)
+        if isinstance(entry, Series):
+            return entry.positions[-1] if initiator is None else self._askers[script].get(initiator)
+        return next(
+            (at for at in reversed(_each(entry)) if initiator is None or self._initiators[at] == initiator),
+            None,
+        )
 
     # Looking up.
 
     def position_of(self, spend_id: bytes, end: int) -> int | None:
-        """Where a spend stands before `end`."""
+        """Return the position of a spend, or None if it is not booked before `end`."""
         position = self._positions.get(spend_id)
         return None if position is None or position >= end else position
 
     def time_before(self, end: int) -> int:
-        """The time of the last booking before `end`; before all times when there is none."""
+        """Return the time of the last booking before position `end`, or EVER_MS if there is none."""
         return self.times[end - 1] if end else EVER_MS
 
     def first_from(self, start_ms: int, end: int) -> int:
-        """The first booking made at this time or later; `end` when there is none before that."""
+        """Return the position of the first booking at or after `start_ms`, or `end` if there is none before it."""
         return bisect_left(self.times, start_ms, 0, end)
 
     def is_by_others(self, position: int) -> bool:
-        """Whether this node did not sign it."""
+        """Return True if this node did not sign the booking at `position`."""
         return position in self._by_others
 
     def users(self, outpoint: OutPoint) -> Sequence[int]:
-        """The bookings that use a coin, in order."""
+        """Return the positions of the bookings that use a coin, in order."""
         users = self._coin_users.get(_coin(outpoint), ())
         return (users,) if isinstance(users, int) else users
 
     def series(self, scope: Scope) -> Series | None:
-        """The spends of a scope; None when there are none."""
+        """Return the series of a scope, or None if it has no spends."""
         match scope.party:
             case Party.WALLET:
                 return self._wallet
             case Party.INITIATOR:
                 return self._asked.get(scope.key)
             case Party.RECIPIENT:
-                found = self._paying.get(scope.key)
+                entry = self._paying.get(scope.key)
             case Party.GRANT:
-                found = self._granted.get(scope.key)
-        return found if found is None or isinstance(found, Series) else self._series_of(scope, found)
+                entry = self._granted.get(scope.key)
+        return entry if entry is None or isinstance(entry, Series) else self._series_of(scope, entry)
 
     def empty(self, scope: Scope) -> Series:
-        """A series without a spend. Who is paid is only kept where it can be asked."""
+        """Return an empty series for `scope`. Only wallet and initiator scopes track recipients."""
         return Series(self._founders, payees=scope.party in {Party.WALLET, Party.INITIATOR})
 
     def paid_before(self, scope: Scope, booking: Booking) -> list[int | None]:
-        """For each script that one booking more would pay, the last booking of the scope that paid it.
+        """Return, for each script that `booking` pays, the position of the scope's last payment to it, or None.
 
-        Nobody asks it of a recipient or a grant, and a limit per recipient would ask it once for each of them.
+        Recipient and grant scopes get an empty list. They never need it, and a per-recipient limit would
+        compute it once per recipient.
         """
         if scope.party not in {Party.WALLET, Party.INITIATOR}:
             return []
-        who = booking.initiator if scope.party is Party.INITIATOR else None
-        return [self._last_paid(script, who) for script in booking.paid_sats]
+        initiator = booking.initiator if scope.party is Party.INITIATOR else None
+        return [self._last_paid(script, initiator) for script in booking.paid_sats]
 
     def booking(self, position: int) -> Booking:
-        """The booking at a position."""
+        """Return the booking at `position`."""
         coins = self._coins[self._coins_end[position] : self._coins_end[position + 1]]
         paid = slice(self._payments_end[position], self._payments_end[position + 1])
         height = self._heights[position]
@@ -293,5 +304,5 @@ class Ledger:
         )
 
     def booked(self, position: int) -> Booked:
-        """The booking at a position, and the outpoint it stands under."""
+        """Return the booking at `position` with the outpoint that it is filed under."""
         return Booked(self.booking(position), _outpoint(self._coins[self._unders[position]]))

@@ -1,4 +1,4 @@
-"""Bookings that a book leaves out, and how it finds one of them again."""
+"""The interface through which a book looks up the old bookings that it omits."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from taproot import OutPoint
 
 
 class Older(Protocol):
-    """Finds old bookings, the newest first; among them may be some that the book holds.
+    """A lookup of old bookings, newest first. Results may include bookings that the book already has.
 
-    One that is not found makes a judgement stricter, never milder.
+    A missed booking can only make a judgement stricter.
     """
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:
-        """Those that spend a coin."""
+        """Return the old bookings that spend `outpoint`."""
 
     def paying(self, script_pubkey: bytes) -> Iterable[Booking]:
-        """Those that pay a script."""
+        """Return the old bookings that pay `script_pubkey`."""
 
 
 class _NothingOlder:
-    """For a book that leaves nothing out."""
+    """The lookup for a book that omits nothing."""
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:
         return ()
@@ -33,4 +33,4 @@ class _NothingOlder:
 
 
 NOTHING_OLDER: Older = _NothingOlder()
-"""Everything that was ever booked is in the book."""
+"""The default lookup, for a book that has every booking."""

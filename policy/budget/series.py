@@ -1,9 +1,11 @@
-"""Totals of a growing row of spends, of which some replace others: asked of any stretch, without walking through it.
+"""Range totals, without a scan, over an append-only sequence of spends in which some replace others.
 
-Spends that stand under the same outpoint (`policy.budget.book`) make a group; of a group only the largest counts. Each
-spend is written down with what it *adds* to the largest of its group before it, so the total from the beginning to
-any place is a running sum. A stretch that begins later is that sum's difference, but for the groups that reach into
-it from before: those alone are looked at one by one, and `Earlier` finds them without a walk.
+Spends filed under the same outpoint (see `policy.budget.book`) form a group, of which only the largest counts.
+Each spend is stored as the amount by which it raises its group's maximum, so a total from the start is a prefix
+sum. The total of a later range is a difference of prefix sums, corrected for the groups that began before the
+range. Only those groups are visited, and `Earlier` finds them without a scan.
+
+A *position* indexes the whole book, and a *place* indexes one series.
 """
 
 from __future__ import annotations
@@ -15,11 +17,11 @@ from collections.abc import Iterable, Iterator, MutableSequence, Sequence
 from policy.budget.bookings import Usage
 
 _SPAN = 8
-"""How many blocks of one row make a block of the next."""
+"""The number of blocks in one level that make up a block of the next."""
 
 
 def push(column: MutableSequence[int], value: int) -> MutableSequence[int]:
-    """The column with one number more. One that eight bytes cannot hold makes it a list, which holds any."""
+    """Append `value` and return the column. If the value overflows 64 bits, return a new list instead."""
     try:
         column.append(value)
     except OverflowError:
@@ -28,9 +30,10 @@ def push(column: MutableSequence[int], value: int) -> MutableSequence[int]:
 
 
 class Earlier:
-    """Numbers in a row, and which of a stretch lie below a bound, found without looking at each of them.
+    """An append-only array of numbers that can report those in a range that are below a bound (a merge sort
+    tree).
 
-    Row k holds the numbers in sorted blocks of 8^k; a block is made when the last of its numbers comes.
+    Row k holds the numbers in sorted blocks of 8^k. A block is built when its last number is added.
     """
 
     __slots__ = ("rows",)
@@ -39,7 +42,7 @@ class Earlier:
         self.rows = [array("I")]
 
     def add(self, number: int) -> None:
-        """One number more."""
+        """Append a number."""
         self.rows[0].append(number)
         size, length = _SPAN, len(self.rows[0])
         for level in range(1, len(self.rows) + 1):
@@ -51,7 +54,7 @@ class Earlier:
             size *= _SPAN
 
     def below(self, bound: int, start: int, stop: int) -> Iterator[array[int]]:
-        """Those in the stretch that lie below the bound, some at a time."""
+        """Yield, in chunks, the numbers in the range `start:stop` that are below `bound`."""
         while start < stop:
             level, size = 0, 1
             while start % (size * _SPAN) == 0 and start + size * _SPAN <= stop:
@@ -63,15 +66,15 @@ class Earlier:
             start += size
 
     def count_below(self, bound: int, start: int, stop: int) -> int:
-        """How many in the stretch lie below the bound."""
-        return sum(len(some) for some in self.below(bound, start, stop))
+        """Return how many numbers in the range `start:stop` are below `bound`."""
+        return sum(len(chunk) for chunk in self.below(bound, start, stop))
 
 
 class _Groups:
-    """The spends of one series that stand under an outpoint with others of the book, linked group by group.
+    """The spends of one series that conflict with other bookings, as one linked list per group.
 
-    A row of each column is one spend: its place, its cost and fee, the largest of both in its group so far, and the
-    row before it in the group (its own where there is none). `latest` is the last row of each group.
+    Each row is one spend: its place, its cost and fee, the group's maxima of both so far, and the group's
+    previous row (its own row if there is none). `latest` has the last row of each group.
     """
 
     __slots__ = ("before", "costs", "fees", "latest", "most", "most_fee", "places")
@@ -86,7 +89,7 @@ class _Groups:
         self.latest: dict[int, int] = {}
 
     def add(self, founder: int, place: int, cost: int, fee: int) -> tuple[int, int]:
-        """One spend more; by how much the largest cost and the largest fee of its group grew."""
+        """Append a spend, and return by how much it raises its group's maximum cost and maximum fee."""
         row = len(self.places)
         before = self.latest.get(founder, row)
         most, most_fee = (0, 0) if before == row else (self.most[before], self.most_fee[before])
@@ -100,7 +103,7 @@ class _Groups:
         return max(0, cost - most), max(0, fee - most_fee)
 
     def rows(self, founder: int, first: int) -> Iterator[int]:
-        """The rows of a group from a place on, the last of them first."""
+        """Yield a group's rows at or after place `first`, newest first."""
         row: int | None = self.latest[founder]
         while row is not None and self.places[row] >= first:
             yield row
@@ -110,9 +113,10 @@ class _Groups:
         return None if self.before[row] == row else self.before[row]
 
     def correction(self, founder: int, first: int, end: int) -> tuple[int, int]:
-        """What to add to the running sums for a group that reaches from before a stretch into it.
+        """Return the cost and fee corrections to the prefix sums for a group that began before the range.
 
-        The largest of those in the stretch, less what they added to those before it.
+        Each is the group's maximum within the range, minus what its spends in the range added to the prefix
+        sum.
         """
         rows = [row for row in self.rows(founder, first) if self.places[row] < end]
         before, last = self.before[rows[-1]], rows[0]
@@ -121,13 +125,13 @@ class _Groups:
         return most - added, most_fee - added_fee
 
     def largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """The largest cost and fee of a group from a place on; None when there are none."""
+        """Return a group's maximum cost and fee at or after place `first`, or None if it has no spend there."""
         rows = list(self.rows(founder, first))
         return (max(self.costs[row] for row in rows), max(self.fees[row] for row in rows)) if rows else None
 
 
 class _Payees:
-    """How many different scripts the spends of a stretch pay."""
+    """An index that counts the distinct scripts paid in a range of spends."""
 
     __slots__ = ("first_paid", "paid_again", "paid_before")
 
@@ -137,7 +141,7 @@ class _Payees:
         self.paid_before = Earlier()
 
     def add(self, place: int, before: Iterable[int | None]) -> None:
-        """One spend more: for each script it pays, the place of the last one here that paid it."""
+        """Append a spend. `before` has, for each script that it pays, the place of the last payment to it, or None."""
         new = 0
         for earlier in before:
             if earlier is None:
@@ -148,7 +152,7 @@ class _Payees:
         self.first_paid.append(self.first_paid[-1] + new)
 
     def count(self, first: int, end: int) -> int:
-        """How many scripts are paid in the stretch: those never paid before, and those paid before but not in it."""
+        """Return the number of distinct scripts paid in the range: new ones, plus those last paid before it."""
         new = self.first_paid[end] - self.first_paid[first]
         if first == 0 or not self.paid_again:
             return new
@@ -157,12 +161,11 @@ class _Payees:
 
 
 class Series:
-    """The spends of one scope in the order of the book, by their positions in it.
+    """The spends of one scope, in book order, with prefix sums for range totals.
 
-    `founders` tells for each position of the whole book the first spend that stands under the same outpoint, which
-    names the group. `again` holds the places of spends whose group had one in this series before, `before` where
-    that was.
-    For each script that a spend pays, `paid_before` is the position of the last spend here that paid it.
+    `founders` maps each position in the book to the first spend filed under the same outpoint, which identifies
+    its group. `again` has the places of spends whose group already occurs in this series, and `before` the
+    place of that previous occurrence.
     """
 
     __slots__ = ("again", "before", "costs", "fees", "founders", "fresh", "groups", "payees", "positions")
@@ -179,7 +182,11 @@ class Series:
         self.payees = _Payees() if payees else None
 
     def add(self, position: int, cost: int, fee: int, paid_before: Iterable[int | None] = ()) -> None:
-        """One spend more, later in the book than all others here."""
+        """Append a spend that is later in the book than all others in this series.
+
+        `paid_before` has, for each script that it pays, the position of this series' last payment to it, or
+        None.
+        """
         place, founder = len(self.positions), self.founders[position]
         fresh = 1
         if founder != position:
@@ -197,7 +204,9 @@ class Series:
         self.fresh.append(self.fresh[-1] + fresh)
 
     def _groups_with(self, founder: int) -> _Groups:
-        """The groups; one is made when its second spend comes, with the first if that is in this series."""
+        """Return the groups, first adding the spend `founder` to its group if it is in this series and not yet
+        added.
+        """
         if self.groups is None:
             self.groups = _Groups()
         if founder not in self.groups.latest:
@@ -207,25 +216,27 @@ class Series:
         return self.groups
 
     def _alone(self, founder: int) -> tuple[int, int, int] | None:
-        """Place, cost and fee of a spend that no other of its group has followed here."""
+        """Return the place, cost and fee of the still unreplaced spend `founder`, or None if it is not in this
+        series.
+        """
         at = self.place(founder)
         if at == len(self.positions) or self.positions[at] != founder:
             return None
         return at, self.costs[at + 1] - self.costs[at], self.fees[at + 1] - self.fees[at]
 
     def place(self, position: int) -> int:
-        """How many spends here stand before a position of the book."""
+        """Return the number of spends in this series that come before a position in the book."""
         return bisect_left(self.positions, position)
 
     def usage(self, first: int, end: int) -> Usage:
-        """What counts of the places from `first` up to, not including, `end`."""
+        """Return the usage of the places from `first` up to, but excluding, `end`."""
         total, fees = self.costs[end] - self.costs[first], self.fees[end] - self.fees[first]
         count = self.fresh[end] - self.fresh[first]
         if first and self.groups is not None:
             low, high = bisect_left(self.again, first), bisect_left(self.again, end)
-            for some in self.before.below(first, low, high):
-                count += len(some)
-                for before in some:
+            for chunk in self.before.below(first, low, high):
+                count += len(chunk)
+                for before in chunk:
                     founder = self.founders[self.positions[before]]
                     more, more_fees = self.groups.correction(founder, first, end)
                     total, fees = total + more, fees + more_fees
@@ -234,7 +245,9 @@ class Series:
     def usage_with(
         self, first: int, founder: int | None, cost: int, fee: int, paid_before: Iterable[int | None] = ()
     ) -> Usage:
-        """What would count from `first` on with one spend more at the end; `founder` None founds its own group."""
+        """Return the usage from place `first` with one more spend appended. If `founder` is None, it starts a
+        new group.
+        """
         now = self.usage(first, len(self.positions))
         beside = None if founder is None else self._largest(founder, first)
         most, most_fee = (0, 0) if beside is None else beside
@@ -249,7 +262,7 @@ class Series:
         )
 
     def _largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """The largest cost and fee of a group from `first` on."""
+        """Return a group's maximum cost and fee at or after place `first`, or None if it has no spend there."""
         if self.groups is not None and founder in self.groups.latest:
             return self.groups.largest(founder, first)
         alone = self._alone(founder)

@@ -1,1 +1,1 @@
-"""Which of two profiles is stricter, and what changes between them."""
+"""Comparison of two profiles: what changed, and which is stricter."""

@@ -1,4 +1,4 @@
-"""Conditions, actions and demands in the words in which a profile writes them, on one line each."""
+"""One-line descriptions of conditions, actions and quorum requirements, close to profile syntax."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _UNITS: dict[str, Unit[int]] = {
 
 
 def value_words(key: str, value: Value, zone: Zone | None = None) -> str:
-    """What a condition is compared with."""
+    """Format the value of the condition `key`."""
     match value:
         case Destinations() | CoinSet():
             return f"[{', '.join(value.words)}]"
@@ -52,12 +52,12 @@ def value_words(key: str, value: Value, zone: Zone | None = None) -> str:
 
 
 def clause_words(clauses: tuple[Clause, ...], zone: Zone | None = None) -> str:
-    """All of these conditions."""
+    """Format conditions as a comma-separated list of keys and values."""
     return ", ".join(f"{clause.key} {value_words(clause.key, clause.value, zone)}" for clause in clauses)
 
 
 def velocity_words(rule: Velocity) -> str:
-    """A window and what it limits."""
+    """Format a velocity limit: its window and each of its limits."""
     parts = [str(rule.window)]
     parts += [] if rule.sum_sats is None else [f"sum {sats(rule.sum_sats)}"]
     parts += [] if rule.count is None else [f"count {rule.count:_}"]
@@ -68,7 +68,7 @@ def velocity_words(rule: Velocity) -> str:
 
 
 def action_words(action: Action) -> str:
-    """What a tier does, with all that it demands."""
+    """Format a tier's action with all its requirements."""
     if action.refuse or action.freeze or (action.ask is None and action.wait is None):
         return action.words
     parts = ["grant"] if action.grant else []
@@ -86,15 +86,15 @@ def _ask(ask: Ask) -> str:
 
 
 def _wait(wait: Wait) -> str:
-    expires = "" if wait.expires_ms is None else f", over after {duration(wait.expires_ms)}"
+    expires = "" if wait.expires_ms is None else f", expires after {duration(wait.expires_ms)}"
     cancel = "" if not wait.cancel else f", cancelled by {', '.join(sorted(wait.cancel))}"
     return f"wait {duration(wait.delay_ms)}{expires}{cancel}"
 
 
 def quorum_words(conditions: Conditions | None) -> str:
-    """What is demanded of those who sign together."""
+    """Format quorum requirements."""
     if conditions is None:
-        return "as the key has it"
+        return "the wallet's threshold"
     parts = [f"{conditions.need_nodes} nodes"] if conditions.need_nodes else []
     parts += [f"with {', '.join(conditions.roles)}"] if conditions.roles else []
     parts += [f"never only {' and '.join(sorted(never))}" for never in conditions.never_only]
@@ -102,11 +102,11 @@ def quorum_words(conditions: Conditions | None) -> str:
         f"{role} under {' or '.join(sorted(digest.hex()[:16] for digest in digests))}"
         for role, digests in conditions.policies
     ]
-    return ", ".join(parts) or "as the key has it"
+    return ", ".join(parts) or "the wallet's threshold"
 
 
 def change_words(rule: ChangeRule) -> str:
-    """Who must agree to a loosening, how long it waits, and who may cancel it."""
+    """Format a change rule: who must agree to a loosening, its delay, and who may cancel it."""
     who = [f"node {name}" for name in rule.nodes]
     who += [str(rule.people)] if rule.people.groups else []
     cancel = f", cancelled by {', '.join(rule.cancel)}" if rule.cancel else ""
@@ -114,7 +114,7 @@ def change_words(rule: ChangeRule) -> str:
 
 
 def rescue_words(rule: RescueRule | None) -> str:
-    """Where everything may go even while the wallet is frozen, at which fee, and after what."""
+    """Format a rescue rule: its destinations, maximum fee and action."""
     if rule is None:
         return "none"
     return f"to [{', '.join(rule.to.words)}], fee {sats(rule.fee_sats)}, {action_words(rule.then)}"

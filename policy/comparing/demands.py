@@ -1,4 +1,4 @@
-"""Whether what one tier demands is surely at least what another does: of people, of time, and of the quorum."""
+"""Proofs that one tier requires at least as much as another, in approvals, delay and quorum."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from policy.quorum import NO_DEMANDS, Conditions
 
 
 def at_least_the_action(new: Action, old: Action) -> bool:
-    """Whether whatever the new action lets pass the old one surely does, too, under the same grants.
+    """Return True if every spend that `new` approves is provably approved by `old`, given the same grants.
 
-    A grant answers for the owner where a tier asks; where a tier demands a grant, all that it asks stands beside it.
+    A grant replaces the owner's approval in a tier that only asks. A tier that requires a grant also needs all
+    its approvals.
     """
     if new.refuse or new.freeze:
         return True
@@ -19,13 +20,13 @@ def at_least_the_action(new: Action, old: Action) -> bool:
         return False
     if old.ask is None:
         return True
-    mine = new.ask or NO_YES
+    new_ask = new.ask or NO_YES
     by_grant = new.grant and not old.grant
-    return (by_grant or _of_owner(mine, old.ask)) and _of_people(mine, old.ask)
+    return (by_grant or _of_owner(new_ask, old.ask)) and _of_people(new_ask, old.ask)
 
 
 NO_YES = Ask(owner=False)
-"""Asks nobody."""
+"""An `Ask` that requires no approval."""
 
 
 def _of_owner(new: Ask, old: Ask) -> bool:
@@ -35,11 +36,11 @@ def _of_owner(new: Ask, old: Ask) -> bool:
 
 
 def _of_people(new: Ask, old: Ask) -> bool:
-    """Whether the new demands on people are surely enough, and a no counts of whomever it counted."""
+    """Return True if `new` provably requires the approvers of `old`, and honours the same approvers' rejections."""
     if not old.people.groups and not old.distinct:
         return True
     roles = {role for role, _ in old.people.groups}
-    # Only people of the roles named are counted, and only theirs is a no: everyone's where none is named.
+    # Only the named roles can approve or reject. If no role is named, every approver can.
     same_roles = roles == {role for role, _ in new.people.groups}
     return (
         new.people.within(old.people)
@@ -61,22 +62,22 @@ def _longer(new: Wait, old: Wait) -> bool:
 
 
 def _no_later(new: int | None, old: int | None) -> bool:
-    """None is never."""
+    """Return True if `new` is no later than `old`, where None means never."""
     return old is None or (new is not None and new <= old)
 
 
 def at_least_the_quorum(new: Conditions | None, old: Conditions | None) -> bool:
-    """Whether every quorum that the new demands let pass surely passes the old ones."""
-    mine, theirs = new or NO_DEMANDS, old or NO_DEMANDS
+    """Return True if every quorum that satisfies `new` provably satisfies `old`."""
+    new_rules, old_rules = new or NO_DEMANDS, old or NO_DEMANDS
     return (
-        mine.need_nodes >= theirs.need_nodes
-        and set(mine.roles) >= set(theirs.roles)
+        new_rules.need_nodes >= old_rules.need_nodes
+        and set(new_rules.roles) >= set(old_rules.roles)
         and all(
-            any(never <= larger for larger in mine.never_only) or not set(mine.roles) <= never
-            for never in theirs.never_only
+            any(never <= larger for larger in new_rules.never_only) or not set(new_rules.roles) <= never
+            for never in old_rules.never_only
         )
         and all(
-            any(role == other and digests <= named for other, digests in mine.policies)
-            for role, named in theirs.policies
+            any(role == other and digests <= named for other, digests in new_rules.policies)
+            for role, named in old_rules.policies
         )
     )

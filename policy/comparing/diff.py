@@ -1,7 +1,8 @@
-"""What changes when one profile takes another's place, and whether that is tighter: computed, never declared.
+"""Computes the changes between two profiles, and whether they tighten or loosen the policy.
 
-Tightening takes effect at once and loosening waits, so "tighter" is said only of what `policy.comparing.strictness`
-proves. The direction of the whole is proved on the whole; each single change is looked at as if it were made alone.
+A tighter policy applies at once and a looser one is delayed, so a change counts as tighter only if
+`policy.comparing.strictness` proves it. The overall direction is proved on the whole profiles. Each single
+change is rated as if it were the only one.
 """
 
 from __future__ import annotations
@@ -17,14 +18,14 @@ from policy.comparing.strictness import at_least_as_strict
 from policy.profile.profile import Profile
 
 MAX_STEPS = 3_000_000
-"""What proving the direction of the whole may take: some seconds. Beyond it nothing is proved, so a change waits."""
+"""The step limit for proving the overall direction: a few seconds. Beyond it nothing is proved, so the change waits."""
 
 MAX_EDIT_STEPS = 500_000
-"""The same for the single changes together, whose directions are for the eye only."""
+"""The step limit for all single changes together. Their directions are only displayed."""
 
 
 class Direction(Enum):
-    """Which way a change goes. BOTH is also what is said where neither way can be proved."""
+    """The direction of a change. BOTH is also used when neither direction can be proved."""
 
     SAME = "same"
     TIGHTER = "tighter"
@@ -34,9 +35,9 @@ class Direction(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One change: where in the profile, on which line of the new file (0: on none), and what, in words.
+    """One change: its path, its line in the new file (0 if it has none) and its description.
 
-    The direction is that of this change made alone. In a base, the line is one of the base's file.
+    `direction` is that of this change alone. For a change in a base profile, `line` refers to the base's file.
     """
 
     direction: Direction
@@ -47,17 +48,17 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Diff:
-    """Which way a new profile goes as a whole, and all that changes."""
+    """The overall direction of a new profile, and its individual changes."""
 
     direction: Direction
     changes: tuple[Change, ...]
 
 
 def compare(old: Profile | None, new: Profile) -> Diff:
-    """What the new profile changes; without an old one, everything was refused.
+    """Compare two profiles. `old` is None if there was no policy, which refuses everything.
 
-    SAME or TIGHTER is said only where the new profile surely judges nothing more mildly, whatever the facts, demands
-    at least as much of the quorum, freezes and tells no less, and is no easier to change.
+    The result is SAME or TIGHTER only if the new profile provably never judges more permissively, requires no
+    less of the quorum, keeps every freeze and notification, and is no easier to change.
     """
     if old is None:
         text = "there was no policy, so everything was refused"
@@ -75,21 +76,21 @@ def compare(old: Profile | None, new: Profile) -> Diff:
 
 
 _WORDS = {
-    Direction.SAME: "no change of what is allowed",
+    Direction.SAME: "equivalent to the old policy",
     Direction.TIGHTER: "tighter",
     Direction.LOOSER: "looser",
-    Direction.BOTH: "not surely tighter and not surely looser",
+    Direction.BOTH: "neither provably tighter nor provably looser",
 }
 
 
 def _direction(old: Layers, new: Layers, effort: Effort) -> Direction:
     if new == old:
         return Direction.SAME
-    return _of(stricter=_proved(new, old, effort), milder=_proved(old, new, effort))
+    return _from_proofs(stricter=_proved(new, old, effort), milder=_proved(old, new, effort))
 
 
 def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Whether the new one is proved to be at least as strict; what takes too many steps is not."""
+    """Return True if `new` can be proved at least as strict as `old` within the remaining `effort`."""
     try:
         effort.spend(1)
         return at_least_as_strict(new, old, effort)
@@ -97,16 +98,16 @@ def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
         return False
 
 
-def _of(*, stricter: bool, milder: bool) -> Direction:
-    """From what is proved: that the new is at least as strict as the old, and the reverse."""
+def _from_proofs(*, stricter: bool, milder: bool) -> Direction:
+    """Return the direction, given whether the new profile is proved at least as strict, and at most as strict."""
     if stricter:
         return Direction.SAME if milder else Direction.TIGHTER
     return Direction.LOOSER if milder else Direction.BOTH
 
 
 def _joined(directions: Iterable[Direction]) -> Direction:
-    found = set(directions)
-    return _of(
-        stricter=found <= {Direction.SAME, Direction.TIGHTER},
-        milder=found <= {Direction.SAME, Direction.LOOSER},
+    seen = set(directions)
+    return _from_proofs(
+        stricter=seen <= {Direction.SAME, Direction.TIGHTER},
+        milder=seen <= {Direction.SAME, Direction.LOOSER},
     )

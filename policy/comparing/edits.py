@@ -1,4 +1,4 @@
-"""The single edits between two profiles: each in words, with its place, and with what the old one is with it alone."""
+"""Splits the difference between two profiles into single edits, each described and applied to the old profile alone."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from taproot import payee_text
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """One edit: its path, its line in the new profile (0: none), its words, and the old layers with it made."""
+    """One edit: its path, its line in the new profile (or 0), its description, and the old layers with it applied."""
 
     path: str
     line: int
@@ -36,7 +36,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """A layer of the old profile and the one that takes its place, each with the profile it is of."""
+    """Corresponding layers of the old and new profiles. `was` and `now` are the profiles that they came from."""
 
     old: Layer
     new: Layer
@@ -45,57 +45,60 @@ class _Pair:
 
 
 Part = tuple[str, int, str, Layer]
-"""An edit of one layer: path, line, words, and the layer with it made."""
+"""An edit of one layer: path, line, description, and the layer with the edit applied."""
 
 
 def edits(old: Profile, new: Profile) -> Iterator[Edit]:
-    """Everything that differs in meaning; names, order of deny rules and the like aside."""
+    """Yield every difference between two profiles, ignoring those without effect, such as the order of deny rules."""
     before, after = layers_of(old), layers_of(new)
-    were, are = _chain(old), _chain(new)
+    old_profiles, new_profiles = _chain(old), _chain(new)
     pairs = _paired(before, after)
-    for at, to in pairs:
-        pair = _Pair(before[at], after[to], were[at], are[to])
-        where = "" if to == 0 else f"{pair.now.name}: "
+    for old_index, new_index in pairs:
+        pair = _Pair(before[old_index], after[new_index], old_profiles[old_index], new_profiles[new_index])
+        where = "" if new_index == 0 else f"{pair.now.name}: "
         for path, line, text, layer in _layer_edits(pair):
-            yield Edit(where + path, line, text, (*before[:at], layer, *before[at + 1 :]))
+            yield Edit(where + path, line, text, (*before[:old_index], layer, *before[old_index + 1 :]))
     yield from _listed(old, new, before, after)
-    for at in sorted(set(range(len(before))) - {at for at, _ in pairs}):
+    for old_index in sorted(set(range(len(before))) - {old_index for old_index, _ in pairs}):
         yield Edit(
-            "extends", 0, f"no longer judged with `{before[at].name}`", (*before[:at], *before[at + 1 :])
+            "extends",
+            0,
+            f"no longer judged with `{before[old_index].name}`",
+            (*before[:old_index], *before[old_index + 1 :]),
         )
-    for to in sorted(set(range(len(after))) - {to for _, to in pairs}):
-        place = 0 if to == 0 else len(before)
-        layers = (*before[:place], after[to], *before[place:])
-        yield Edit("extends", 0, f"judged with `{after[to].name}` as well", layers)
+    for new_index in sorted(set(range(len(after))) - {new_index for _, new_index in pairs}):
+        index = 0 if new_index == 0 else len(before)
+        layers = (*before[:index], after[new_index], *before[index:])
+        yield Edit("extends", 0, f"judged with `{after[new_index].name}` as well", layers)
 
 
 def _chain(profile: Profile) -> list[Profile]:
-    found = [profile]
-    while found[-1].base is not None:
-        found.append(found[-1].base)
-    return found
+    profiles = [profile]
+    while profiles[-1].base is not None:
+        profiles.append(profiles[-1].base)
+    return profiles
 
 
 def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
-    """By name; what is left, in order."""
-    names = {layer.name: place for place, layer in enumerate(new)}
-    pairs = [(place, names[layer.name]) for place, layer in enumerate(old) if layer.name in names]
-    left = (place for place in range(len(old)) if place not in {at for at, _ in pairs})
-    free = (place for place in range(len(new)) if place not in {to for _, to in pairs})
+    """Return (old index, new index) pairs of layers, matched by name and the rest by order."""
+    names = {layer.name: index for index, layer in enumerate(new)}
+    pairs = [(index, names[layer.name]) for index, layer in enumerate(old) if layer.name in names]
+    left = (index for index in range(len(old)) if index not in {at for at, _ in pairs})
+    free = (index for index in range(len(new)) if index not in {to for _, to in pairs})
     return sorted([*pairs, *zip(left, free, strict=False)])
 
 
 def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterator[Edit]:
-    """What stands in the lists, which only `listed_for` looks at; rules that name a list are edits of their own."""
+    """Yield the edit to the set of listed scripts, which only `listed_for` uses. Affected rules get their own edits."""
     if old.listed_scripts == new.listed_scripts:
         return
     listed = after[0].ground.listed
     layers = tuple(replace(layer, ground=replace(layer.ground, listed=listed)) for layer in before)
     more, fewer = listed - old.listed_scripts, old.listed_scripts - listed
-    text = _more_fewer(len(more), len(fewer), "place")
+    text = _more_fewer(len(more), len(fewer), "destination")
     if old.missing_payees or new.missing_payees:
-        text = _NOT_HERE
-    elif old.payee_files or new.payee_files:  # the texts of the profiles do not show them
+        text = _MISSING_PAYEES
+    elif old.payee_files or new.payee_files:  # payees in files do not appear in the profile's text
         text += "".join(
             f"; {word}: {_some(scripts, new)}"
             for word, scripts in (("new", more), ("gone", fewer))
@@ -104,12 +107,12 @@ def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterat
     yield Edit("lists", 0, f"the lists hold {text}", layers)
 
 
-_NOT_HERE = "other payees, in a file that is not here"
+_MISSING_PAYEES = "different payees, in a file that is not available"
 _FEW = 5
 
 
 def _some(scripts: frozenset[bytes], profile: Profile) -> str:
-    """A few of these places, by their addresses."""
+    """Format the first few of `scripts` as addresses."""
     few = nsmallest(_FEW, scripts)
     names = [payee_text(script, profile.network) or script.hex() for script in few]
     return ", ".join([*names, *(["..."] if len(scripts) > _FEW else [])])
@@ -136,7 +139,7 @@ def _layer_edits(pair: _Pair) -> Iterator[Part]:
 
 
 def _plain(pair: _Pair) -> Iterator[Part]:
-    """All that is one value."""
+    """Yield the edits to top-level keys that have a single value."""
     old, new, was, now = pair.old, pair.new, pair.was, pair.now
     if old.name != new.name:
         yield "name", 0, f"`name`: {old.name} -> {new.name}", replace(old, name=new.name)
@@ -182,26 +185,26 @@ def _plain(pair: _Pair) -> Iterator[Part]:
 
 
 def _length(length_ms: int | None) -> str:
-    return "as the base has it" if length_ms is None else duration(length_ms)
+    return "inherited" if length_ms is None else duration(length_ms)
 
 
 def _drills(number: int | None) -> str:
-    return "as the base has it" if number is None else f"{number} a day"
+    return "inherited" if number is None else f"{number} a day"
 
 
 def _leaves(leaves: frozenset[str] | None) -> str:
-    return "as the base has it" if leaves is None else ", ".join(sorted(leaves)) or "none"
+    return "inherited" if leaves is None else ", ".join(sorted(leaves)) or "none"
 
 
 def _evil(profile: Profile) -> str:
-    return "by the rule" if profile.evil_nodes is None else str(profile.evil_nodes)
+    return "default" if profile.evil_nodes is None else str(profile.evil_nodes)
 
 
 def _settings(pair: _Pair) -> Iterator[Part]:
-    for place, setting in enumerate(SETTINGS):
-        was, now = pair.old.settings[place], pair.new.settings[place]
+    for index, setting in enumerate(SETTINGS):
+        was, now = pair.old.settings[index], pair.new.settings[index]
         if was != now:
-            values = (*pair.old.settings[:place], now, *pair.old.settings[place + 1 :])
+            values = (*pair.old.settings[:index], now, *pair.old.settings[index + 1 :])
             text = f"`{setting.key}`: {setting.show(was)} -> {setting.show(now)}"
             yield setting.key, pair.now.line(setting), text, replace(pair.old, settings=values)
     if pair.old.swaps != (swaps := pair.new.swaps):
@@ -215,12 +218,12 @@ def _velocity(pair: _Pair) -> Iterator[Part]:
         return rule.window, rule.per
 
     old, new = pair.old.velocity, pair.new.velocity
-    gone = [rule for rule in old if rule not in new]
-    come = [rule for rule in new if rule not in old]
-    for rule in gone:
+    removed = [rule for rule in old if rule not in new]
+    added = [rule for rule in new if rule not in old]
+    for rule in removed:
         rest = tuple(each for each in old if each != rule)
-        instead = next((each for each in come if key(each) == key(rule)), None)
-        if instead is None:
+        replacement = next((each for each in added if key(each) == key(rule)), None)
+        if replacement is None:
             yield (
                 "limits.velocity",
                 0,
@@ -228,10 +231,10 @@ def _velocity(pair: _Pair) -> Iterator[Part]:
                 replace(pair.old, velocity=rest),
             )
         else:
-            come.remove(instead)
-            text = f"window {velocity_words(rule)} -> {velocity_words(instead)}"
-            yield "limits.velocity", instead.line, text, replace(pair.old, velocity=(*rest, instead))
-    for rule in come:
+            added.remove(replacement)
+            text = f"window {velocity_words(rule)} -> {velocity_words(replacement)}"
+            yield "limits.velocity", replacement.line, text, replace(pair.old, velocity=(*rest, replacement))
+    for rule in added:
         text = f"window {velocity_words(rule)}: added"
         yield "limits.velocity", rule.line, text, replace(pair.old, velocity=(*old, rule))
 
@@ -271,14 +274,14 @@ def _deny_edits(old: Deny, new: Deny, written: Deny, pair: _Pair) -> Iterator[tu
 
 
 def _notify(now: bool) -> str:
-    return "tells the owner" if now else "no longer tells the owner"
+    return "notifies the owner" if now else "no longer notifies the owner"
 
 
 def _tiers(pair: _Pair) -> Iterator[Part]:
     old, new, written = pair.old.tiers, pair.new.tiers, {tier.name: tier for tier in pair.now.tiers}
     if old is None or new is None:
         if old != new:
-            text = "tiers of its own" if old is None else "no tiers of its own: it leaves them to its base"
+            text = "now has its own tiers" if old is None else "now uses only the tiers of its base"
             yield "tiers", pair.now.tiers_line, text, replace(pair.old, tiers=new)
         return
 
@@ -286,18 +289,18 @@ def _tiers(pair: _Pair) -> Iterator[Part]:
         return replace(pair.old, tiers=tiers)
 
     after = {tier.name: tier for tier in new}
-    for place, tier in enumerate(old):
+    for index, tier in enumerate(old):
         name = tier.name
         if name not in after:
-            yield f"tiers.{name}", 0, f"tier `{name}`: removed", with_tiers((*old[:place], *old[place + 1 :]))
+            yield f"tiers.{name}", 0, f"tier `{name}`: removed", with_tiers((*old[:index], *old[index + 1 :]))
             continue
         for path, line, text, changed in _tier_edits(tier, after[name], written[name], pair):
-            tiers = (*old[:place], changed, *old[place + 1 :])
+            tiers = (*old[:index], changed, *old[index + 1 :])
             yield f"tiers.{name}.{path}", line, f"tier `{name}`: {text}", with_tiers(tiers)
     before = {tier.name: tier for tier in old}
-    for place, tier in enumerate(new):
+    for index, tier in enumerate(new):
         if tier.name not in before:
-            at = _place_for(new[:place], old)
+            at = _insertion_index(new[:index], old)
             words = f"{clause_words(tier.clauses, pair.now.zone)}, then {action_words(tier.then)}"
             words += f", {_unlocked(True)}" if tier.unlocked else ""
             text = f"tier `{tier.name}`: added, {words}"
@@ -306,10 +309,12 @@ def _tiers(pair: _Pair) -> Iterator[Part]:
     yield from _order(old, new, pair)
 
 
-def _place_for(earlier: tuple[Tier, ...], old: tuple[Tier, ...]) -> int:
-    """Where in the old order a new tier stands: behind the last that stands before it in the new one."""
+def _insertion_index(earlier: tuple[Tier, ...], old: tuple[Tier, ...]) -> int:
+    """Return the index in `old` at which to insert a new tier: after the last tier that precedes it in the new
+    order.
+    """
     names = {tier.name for tier in earlier}
-    return max((place + 1 for place, tier in enumerate(old) if tier.name in names), default=0)
+    return max((index + 1 for index, tier in enumerate(old) if tier.name in names), default=0)
 
 
 def _order(old: tuple[Tier, ...], new: tuple[Tier, ...], pair: _Pair) -> Iterator[Part]:
@@ -344,14 +349,14 @@ def _tier_edits(old: Tier, new: Tier, written: Tier, pair: _Pair) -> Iterator[tu
 
 
 def _unlocked(now: bool) -> str:
-    return f"{'takes' if now else 'no longer takes'} the owner's yes from an unlocked terminal"
+    return f"{'accepts' if now else 'no longer accepts'} the owner's approval from an unlocked terminal"
 
 
 def _clause_edits(
     group: str, old: tuple[Clause, ...], new: tuple[Clause, ...], written: tuple[Clause, ...], pair: _Pair
 ) -> Iterator[tuple[str, int, str, tuple[Clause, ...]]]:
-    """Of a group of conditions; `when` needs no name, because it is what a rule is about."""
-    word = "" if group == "when" else f"{group} "
+    """Yield the edits to one section of conditions. Texts are prefixed with the section's name, except for `when`."""
+    prefix = "" if group == "when" else f"{group} "
     lines = {clause.key: clause.line for clause in written}
     before, after = {clause.key: clause for clause in old}, {clause.key: clause for clause in new}
     for key in dict.fromkeys((*before, *after)):
@@ -359,19 +364,19 @@ def _clause_edits(
         rest = tuple(clause for clause in old if clause.key != key)
         path, line = f"{group}.{key}", lines.get(key, 0)
         if was is not None and now is None:
-            yield path, 0, f"{word}{key} {value_words(key, was.value, pair.was.zone)} removed", rest
+            yield path, 0, f"{prefix}{key} {value_words(key, was.value, pair.was.zone)} removed", rest
         elif was is None and now is not None:
-            text = f"{word}{key} {value_words(key, now.value, pair.now.zone)} added"
+            text = f"{prefix}{key} {value_words(key, now.value, pair.now.zone)} added"
             yield path, line, text, (*rest, now)
         elif was is not None and now is not None and was != now:
-            yield path, line, f"{word}{key} {_from_to(key, was.value, now.value, pair)}", (*rest, now)
+            yield path, line, f"{prefix}{key} {_from_to(key, was.value, now.value, pair)}", (*rest, now)
 
 
 def _from_to(key: str, was: Value, now: Value, pair: _Pair) -> str:
     before, after = value_words(key, was, pair.was.zone), value_words(key, now, pair.now.zone)
     if before != after:
         return f"{before} -> {after}"
-    # The same words for other places: a list of that name changed.
+    # The spelling is unchanged, so the content of a named list has changed.
     return (
         f"{after}, which now holds {_differing(was, now)}"
         if isinstance(was, Destinations | CoinSet)
@@ -382,10 +387,10 @@ def _from_to(key: str, was: Value, now: Value, pair: _Pair) -> str:
 def _differing(was: Value, now: Value) -> str:
     match was, now:
         case Destinations(), Destinations() if was.missing or now.missing:
-            return _NOT_HERE
+            return _MISSING_PAYEES
         case Destinations(), Destinations():
             more, fewer = len(now.scripts - was.scripts), len(was.scripts - now.scripts)
-            return _more_fewer(more, fewer, "place") or "other places"
+            return _more_fewer(more, fewer, "destination") or "different destinations"
         case CoinSet(), CoinSet():
             have, had = (
                 {*now.outpoints, *now.paths},

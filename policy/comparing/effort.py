@@ -1,4 +1,4 @@
-"""How much may be spent on a proof: a profile's author may be hostile, and every node compares what it hears."""
+"""A work limit for proofs. Every node compares the profiles that it receives, and their author may be hostile."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from dataclasses import dataclass
 
 
 class TooHard(Exception):
-    """A proof would take more steps than there are; so nothing is proved."""
+    """A proof exceeded its step limit, so nothing is proved."""
 
 
 @dataclass(slots=True)
 class Effort:
-    """The steps that are left; a step is about one look at two clauses."""
+    """The remaining steps of a proof. One step is roughly one comparison of two clauses."""
 
     left: int
 
     def spend(self, steps: int) -> None:
-        """Take so many steps; TooHard when there are not as many left."""
+        """Use up `steps`, raising TooHard if that exceeds the limit."""
         self.left -= steps
         if self.left < 0:
             raise TooHard

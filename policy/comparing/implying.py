@@ -1,8 +1,8 @@
-"""What follows from what: whether one clause of a profile surely makes a clause of another hold, or surely fail.
+"""Implication between clauses: whether one clause makes another certainly true or certainly false.
 
-Everything here answers "surely" or "not proved", never "surely not". Two profiles may read a clause differently (by
-their time zone, by how many nodes they assume evil, by what stands in their lists), so a clause is always looked at
-with the ground it stands on.
+Every function here returns True for "proved" and False for "not proved", never for "disproved". A clause's
+meaning depends on its profile's time zone, `evil_nodes` and lists, so each clause is paired with that context,
+its `Ground`.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from policy.profile.values import CoinSet, Destinations, Hours, Words
 
 @dataclass(frozen=True, slots=True)
 class Ground:
-    """What the clauses of a profile are read by, besides the facts.
+    """The profile-level context that affects the meaning of clauses.
 
-    `evil` rises with how many nodes are assumed evil: 0 for none, 1 for the rule (1 of three nodes or more), then one
-    more for each node written. `listed` are all scripts in the lists of the profile and its base.
+    `evil` orders the values of `evil_nodes`: 0 for none, 1 for the default (1 if there are three or more
+    nodes), and n + 1 for an explicit n. `listed` has all scripts in the lists of the profile and its base.
     """
 
     zone: str | None
@@ -31,14 +31,14 @@ class Ground:
 
 
 def ground_of(profile: Profile, listed: frozenset[bytes]) -> Ground:
-    """The ground of one profile without its base; `listed` is that of the whole."""
+    """Return the context of one layer. `listed` has the listed scripts of all layers."""
     evil = 1 if profile.evil_nodes is None else profile.evil_nodes + (profile.evil_nodes > 0)
     return Ground(None if profile.zone is None else profile.zone.name, evil, listed)
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A clause and the ground it stands on."""
+    """A clause with its profile's context."""
 
     clause: Clause
     ground: Ground
@@ -46,19 +46,19 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Fit:
-    """A tier, and the ground it stands on, that a spend is taken to fit."""
+    """A tier, with its profile's context, that a spend is assumed to match."""
 
     tier: Tier
     ground: Ground
 
     @property
     def clauses(self) -> list[Held]:
-        """What then holds."""
+        """The tier's `when` clauses, which all hold for such a spend."""
         return [Held(clause, self.ground) for clause in self.tier.clauses]
 
     @property
     def unless(self) -> list[Held]:
-        """What then does not hold altogether."""
+        """The tier's `unless` clauses, which do not all hold for such a spend."""
         return [Held(clause, self.ground) for clause in self.tier.unless]
 
 
@@ -71,16 +71,16 @@ GROUNDED: dict[str, Callable[[Ground, Ground], bool]] = {
     "hours": _same_zone,
     "before": _same_zone,
     "since": _same_zone,
-    # The more nodes are assumed evil, the smaller this node's part.
+    # The more nodes are assumed malicious, the smaller this node's share.
     "velocity": lambda a, b: a.evil >= b.evil,
-    # What is newly listed has been listed for a day, a day later.
+    # A newly listed script eventually satisfies any `listed_for`, so a larger list is looser.
     "listed_for": lambda a, b: a.listed <= b.listed,
 }
-"""The conditions that look at more than the facts, and when one that holds on a ground surely holds on another."""
+"""For each context-dependent condition, a test that a clause true in the first context is true in the second."""
 
 
 def implies(a: Held, b: Held) -> bool:
-    """Whether b surely holds wherever a holds."""
+    """Return True if `b` provably holds whenever `a` holds."""
     key = a.clause.key
     if key != b.clause.key or not CONDITIONS[key].narrower(a.clause.value, b.clause.value):
         return False
@@ -89,9 +89,9 @@ def implies(a: Held, b: Held) -> bool:
 
 
 def implies_undecided(a: Held, b: Held) -> bool:
-    """Whether b surely does not fail wherever a does not: what cannot be decided stays so.
+    """Return True if `b` is provably true or undecidable whenever `a` is.
 
-    Of two windows one may be beyond what the clock can tell while the other is not.
+    Velocity clauses must be equal, because one window can be undecidable while another is not.
     """
     return implies(a, b) and (a.clause.key != "velocity" or a.clause.value == b.clause.value)
 
@@ -100,7 +100,7 @@ def implies_undecided(a: Held, b: Held) -> bool:
 
 
 def refutes(a: Held, b: Held) -> bool:
-    """Whether b surely fails wherever a holds."""
+    """Return True if `b` is provably false whenever `a` holds."""
     if a.clause.key == b.clause.key:
         return _excludes(a, b)
     (first, how), (second, other) = _bound(a.clause.key), _bound(b.clause.key)
@@ -113,7 +113,7 @@ def refutes(a: Held, b: Held) -> bool:
 
 
 def _bound(key: str) -> tuple[str, str]:
-    """What a condition measures and from which side it bounds it; empty where it does neither."""
+    """Return the measure that a condition bounds and the side ("up_to" or "above"), or ("", "") if it is no bound."""
     if key in {"before", "since"}:
         return "day", "up_to" if key == "before" else "above"
     for how in ("up_to", "above"):
@@ -123,30 +123,30 @@ def _bound(key: str) -> tuple[str, str]:
 
 
 def _excludes(a: Held, b: Held) -> bool:
-    """Of two clauses of one key."""
-    key, one, two = a.clause.key, a.clause.value, b.clause.value
+    """Return True if two clauses with the same key provably cannot both hold."""
+    key, first, second = a.clause.key, a.clause.value, b.clause.value
     if CONDITIONS[key].read is read_flag:
-        return one != two
-    match one, two:
+        return first != second
+    match first, second:
         case Words(), Words() if key == "asked_by" or (key == "days" and _same_zone(a.ground, b.ground)):
-            return one.words.isdisjoint(two.words)
+            return first.words.isdisjoint(second.words)
         case Hours(), Hours():
             return _same_zone(a.ground, b.ground) and not any(
-                one.holds(minute) and two.holds(minute) for minute in range(24 * 60)
+                first.holds(minute) and second.holds(minute) for minute in range(24 * 60)
             )
         case Destinations(), Destinations() if key == "pays_only":
-            return one.is_apart_from(two)
+            return first.is_apart_from(second)
         case _:
             return False
 
 
-# Rules. A tier surely fits when all of its clauses hold and one of its `unless` fails (or it has none). It may fit when
-# none of its clauses fails and not all of its `unless` hold.
+# Rules. A tier certainly matches if all its clauses hold and one of its `unless` clauses is false (or it has
+# none). It may match if none of its clauses is false and not all its `unless` clauses hold.
 
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What is taken to be so of a spend: tiers that surely fit it, and tiers that may; every look costs `effort`."""
+    """Assumptions about a spend: the tiers that certainly match it and those that may. Each check uses up `effort`."""
 
     effort: Effort
     sure: tuple[Fit, ...]
@@ -154,16 +154,16 @@ class Known:
 
     @property
     def holding(self) -> list[Held]:
-        """The clauses that hold."""
+        """The clauses known to hold."""
         return [held for fit in self.sure for held in fit.clauses]
 
     @property
     def not_failing(self) -> list[Held]:
-        """The clauses that hold or cannot be decided."""
+        """The clauses known to be true or undecidable."""
         return [held for fit in self.maybe for held in fit.clauses]
 
     def look(self, *groups: tuple[Clause, ...]) -> None:
-        """Spend what it takes to hold these clauses against all that is known; TooHard when it is too much."""
+        """Charge the cost of comparing `groups` with all known clauses. Raise TooHard if it exceeds the limit."""
         known = 1
         for fit in (*self.sure, *self.maybe):
             known += len(fit.tier.clauses) + len(fit.tier.unless)
@@ -171,7 +171,7 @@ class Known:
 
 
 def _weight(clause: Clause) -> int:
-    """About how many steps one look at a clause takes: long lists take longer."""
+    """Estimate the steps needed to compare a clause, which grow with the size of its value."""
     match clause.value:
         case Destinations(scripts=scripts):
             return 1 + len(scripts) // 128
@@ -198,14 +198,15 @@ def _none_fails(goals: Iterable[Held], known: Known) -> bool:
 
 
 def fits(goal: Fit, known: Known) -> bool:
-    """Whether a tier surely fits."""
+    """Return True if the tier `goal` provably matches, given `known`."""
     known.look(goal.tier.clauses, goal.tier.unless)
     holding = known.holding
     if not _all_hold(goal.clauses, holding):
         return False
     if not goal.unless or any(refutes(held, clause) for clause in goal.unless for held in holding):
         return True
-    # Of what surely fits and has an `unless`, one clause of it fails: whichever it is, one of ours must fail with it.
+    # If a matching tier has an `unless`, one of those clauses is false. Whichever it is, it must make one of
+    # the goal's false too.
     return any(
         fit.unless
         and all(any(implies_undecided(clause, theirs) for clause in goal.unless) for theirs in fit.unless)
@@ -214,18 +215,19 @@ def fits(goal: Fit, known: Known) -> bool:
 
 
 def may_fit(goal: Fit, known: Known) -> bool:
-    """Whether a tier surely fits, or cannot be decided to."""
+    """Return True if the tier `goal` provably either matches or is undecidable, given `known`."""
     known.look(goal.tier.clauses, goal.tier.unless)
     if not _none_fails(goal.clauses, known):
         return False
     if not goal.unless or any(refutes(held, clause) for clause in goal.unless for held in known.holding):
         return True
-    # Of what fits or may fit not all of its `unless` hold, so neither do all of ours if ours would make them hold.
+    # Not all `unless` clauses of a known tier hold. If the goal's would imply them, not all of those hold
+    # either.
     return any(fit.unless and _all_hold(fit.unless, goal.unless) for fit in (*known.sure, *known.maybe))
 
 
 def clash(known: Known) -> bool:
-    """Whether there is no such spend."""
+    """Return True if the assumptions in `known` are contradictory, so that no such spend exists."""
     for fit in (*known.sure, *known.maybe):
         known.look(fit.tier.clauses, fit.tier.unless)
     holding = known.holding
@@ -235,7 +237,7 @@ def clash(known: Known) -> bool:
 
 
 def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
-    """Whether one of these deny rules holds; surely so, where all that is known is sure."""
+    """Return True if one of the deny rules provably applies. It applies with certainty if `known` has no `maybe`."""
     for rule, ground in rules:
         known.look(rule.clauses)
         if not rule.unless and _none_fails((Held(clause, ground) for clause in rule.clauses), known):
@@ -244,7 +246,7 @@ def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
 
 
 def covers(new: Deny, new_ground: Ground, old: Deny, old_ground: Ground, effort: Effort) -> bool:
-    """Whether the new deny rule holds wherever the old one does, and surely wherever the old one surely does."""
+    """Return True if the new deny rule applies whenever the old one does, and with certainty whenever that does."""
     looks = sum([_weight(clause) for clause in (*new.clauses, *new.unless)])
     effort.spend(1 + looks * (len(old.clauses) + len(old.unless)))
     theirs = [Held(clause, old_ground) for clause in old.clauses]

@@ -1,4 +1,4 @@
-"""A profile and its bases as layers to compare, without lines, so that what is equal means the same."""
+"""A profile and its bases as comparable layers, without line numbers, so that equal layers have equal meaning."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from taproot import Network
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """One profile without its base, and without lines, so that what is equal means the same.
+    """One profile without its base and without line numbers.
 
-    `tiers` is None where an overlay leaves them to its base. `settings` are in the order of SETTINGS.
+    `tiers` is None if an extending profile defers to its base. `settings` is in the order of SETTINGS.
     """
 
     name: str
@@ -41,18 +41,18 @@ class Layer:
 
 
 Layers = tuple[Layer, ...]
-"""A profile and its bases, top first."""
+"""A profile and its bases, the extending profile first."""
 
 
 def layers_of(profile: Profile) -> Layers:
-    """The layers that judge together."""
-    found: list[Layer] = []
-    listed, each = profile.listed_scripts, profile
+    """Return the layers of a profile and all its bases."""
+    layers: list[Layer] = []
+    listed, current = profile.listed_scripts, profile
     while True:
-        found.append(_layer(each, listed))
-        if each.base is None:
-            return tuple(found)
-        each = each.base
+        layers.append(_layer(current, listed))
+        if current.base is None:
+            return tuple(layers)
+        current = current.base
 
 
 def _layer(profile: Profile, listed: frozenset[bytes]) -> Layer:
@@ -93,7 +93,7 @@ def _bare_tier(tier: Tier) -> Tier:
 
 
 def rescue_ways(layers: Layers) -> Layers | None:
-    """The layers by which a rescue is judged (`policy.judging.rescuing`); None where there is none."""
+    """Return the layers that judge a rescue (see `policy.judging.rescuing`), or None if there is no rescue."""
     if layers[-1].rescue is None:
         return None
     return tuple(
@@ -104,8 +104,8 @@ def rescue_ways(layers: Layers) -> Layers | None:
                 if setting is FEE_MAX
                 else None
                 if setting.key.startswith("limits.")
-                else layer.settings[place]
-                for place, setting in enumerate(SETTINGS)
+                else layer.settings[index]
+                for index, setting in enumerate(SETTINGS)
             ),
             velocity=(),
             tiers=None if layer.rescue is None else (rescue_tier(layer.rescue),),

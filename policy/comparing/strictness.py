@@ -1,8 +1,8 @@
-"""Whether one profile is surely at least as strict as another: for all facts, and in all that protects.
+"""Proves that one profile is at least as strict as another, for all possible facts.
 
-"At least as strict" means: never a milder outcome, never weaker conditions on the quorum, no freeze and no notice
-lost, no easier way to change the profile. What cannot be proved is denied; so this may call a stricter profile not
-stricter, and must never do the reverse.
+"At least as strict" means no more permissive outcome, no weaker quorum requirement, no lost freeze or
+notification, and no easier way to change the profile. The proof is conservative: it may fail for a stricter
+profile, but must never succeed for a looser one.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from policy.quorum import MAX_TOLD_SETS
 
 
 def at_least_as_strict(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Whether the new layers together are surely at least as strict as the old ones; TooHard beyond the effort."""
+    """Return True if `new` is provably at least as strict as `old`. Raise TooHard if the proof exceeds `effort`."""
     return all(part(new, old) for part in PARTS) and all(part(new, old, effort) for part in COSTLY)
 
 
-# What runs on every spend.
+# Rules that apply to every spend.
 
 
 def _network(new: Layers, old: Layers) -> bool:
@@ -38,20 +38,22 @@ def _evil(new: Layers, old: Layers) -> bool:
 
 
 def _settings(new: Layers, old: Layers) -> bool:
-    """Of all layers the strictest value holds."""
-    for place, setting in enumerate(SETTINGS):
+    """Return True if, for each setting, the strictest new value is at least as strict as the strictest old one."""
+    for index, setting in enumerate(SETTINGS):
         lower = setting.stricter is Stricter.LOWER
-        wanted = [value for layer in old if (value := layer.settings[place]) is not None]
-        held = [value for layer in new if (value := layer.settings[place]) is not None]
-        if wanted and not held:
+        old_values = [value for layer in old if (value := layer.settings[index]) is not None]
+        new_values = [value for layer in new if (value := layer.settings[index]) is not None]
+        if old_values and not new_values:
             return False
-        if wanted and not (min(held) <= min(wanted) if lower else max(held) >= max(wanted)):
+        if old_values and not (
+            min(new_values) <= min(old_values) if lower else max(new_values) >= max(old_values)
+        ):
             return False
     return True
 
 
 def _velocity(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Each thing that an old window limits is limited as much by some new one, of at least as small a part."""
+    """Return True if each old velocity limit is implied by a new one that assumes no fewer malicious nodes."""
     windows = [sum(len(layer.velocity) for layer in layers) for layers in (new, old)]
     effort.spend(4 * windows[0] * windows[1])
     return all(
@@ -79,19 +81,19 @@ def _single(rule: Velocity) -> Iterator[Velocity]:
 
 
 def _leaves(new: Layers, old: Layers) -> bool:
-    """By no recovery leaf may be spent that was not allowed before; of all layers the smallest set holds."""
+    """Return True if no recovery leaf is newly allowed. A leaf is allowed only if every layer allows it."""
     mine, theirs = _allowed(new), _allowed(old)
     return theirs is None or (mine is not None and mine <= theirs)
 
 
 def _allowed(layers: Layers) -> frozenset[str] | None:
-    """None where no layer limits them: an overlay whose base has been taken away, halfway through an edit."""
+    """Return the allowed leaves, or None if no layer limits them, as when a single edit has removed the base."""
     named = [layer.leaves for layer in layers if layer.leaves is not None]
     return frozenset.intersection(*named) if named else None
 
 
 def _swaps(new: Layers, old: Layers) -> bool:
-    """No invoice is paid where none was; of each limit the lowest of all layers holds."""
+    """Return True if swaps are not newly enabled and no swap limit is higher. The lowest limit of any layer applies."""
     if any(layer.refuses_swaps for layer in new):
         return True
     mine = [layer.swaps.bounds for layer in new if layer.swaps is not None]
@@ -124,15 +126,15 @@ def _intents(new: Layers, old: Layers) -> bool:
 
 
 def _intent(new: IntentRule | None, old: IntentRule) -> bool:
-    """No device named means any."""
+    """Return True if `new` requires intents from no more devices than `old`. An empty set means any device."""
     return new is not None and (not old.devices or (bool(new.devices) and new.devices <= old.devices))
 
 
-# What is for bad days.
+# Emergencies.
 
 
 def _alarms(new: Layers, old: Layers) -> bool:
-    """Others may freeze for as long as before, of all layers the longest; of the drills the smallest number holds."""
+    """Return True if others can freeze for no shorter a time, and no more drills per day are allowed."""
     longest = [max((layer.freeze_ms or 0 for layer in layers), default=0) for layers in (new, old)]
     fewest = [
         min((layer.drills for layer in layers if layer.drills is not None), default=0)
@@ -142,16 +144,16 @@ def _alarms(new: Layers, old: Layers) -> bool:
 
 
 def _rescue(new: Layers, old: Layers, effort: Effort) -> bool:
-    """The rescue goes nowhere new, costs no more, and asks no less; its own rules are compared like any others."""
+    """Return True if there is no new rescue, or if its rules are at least as strict as the old rescue's."""
     mine, theirs = rescue_ways(new), rescue_ways(old)
     return mine is None or (theirs is not None and at_least_as_strict(mine, theirs, effort))
 
 
-# How the profile itself may be changed.
+# Policy changes.
 
 
 def _change(new: Layers, old: Layers) -> bool:
-    """What all layers ask holds together."""
+    """Return True if the combined change rule of all layers is at least as strict as before."""
     mine, theirs = _together(new), _together(old)
     return (
         set(mine.nodes) >= set(theirs.nodes)
@@ -182,7 +184,7 @@ def _denies(layers: Layers) -> list[tuple[Deny, Ground]]:
 
 
 def _deny(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Where an old rule holds, a new one does; and one that freezes where it froze, one that tells where it told."""
+    """Return True if new deny rules cover each old one, including its freeze and its notification."""
     mine = _denies(new)
     for rule, ground in _denies(old):
         effort.spend(1 + len(mine))
@@ -202,9 +204,9 @@ def _deny(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
-    """Whether what the new tier demands is surely enough for the old one, where these clauses hold."""
+    """Return True if the new tier provably requires as much as the old one, given the clauses in `holding`."""
     action, other = new.tier.then, old.tier.then
-    # How much a grant covers depends on how many nodes are assumed evil.
+    # A node's share of a grant depends on the number of nodes assumed malicious.
     grants = other.grant or other.ask is not None
     if (action.grant or action.ask is not None) and grants and new.ground.evil < old.ground.evil:
         return False
@@ -218,9 +220,10 @@ def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
 
 
 def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
-    """The tiers of each old layer are kept by those of some new one.
+    """Return True if the tiers of each old layer are enforced by the tiers of some new layer.
 
-    Layers that assume different numbers of evil nodes may need two grants at once, which refuses.
+    Old layers with different `evil_nodes` may need two grants at once, which is refused, so those values must
+    be kept.
     """
     denies, two = _denies(new), len({layer.ground.evil for layer in old}) > 1
     return all(
@@ -234,11 +237,13 @@ def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
     )
 
 
-def _told(new: Layers, old: Layers) -> bool:
-    """Where more is demanded of the quorum than a verdict can tell, all is refused; then only the same will do."""
-    found = [tier.quorum for layer in old for tier in layer.tiers or () if tier.quorum is not None]
-    never = {roles for conditions in found for roles in conditions.never_only}
-    policies = {named for conditions in found for named in conditions.policies}
+def _verdict_overflow(new: Layers, old: Layers) -> bool:
+    """Return True unless the tiers changed while the old quorum requirements could overflow a verdict, which
+    refuses.
+    """
+    quorums = [tier.quorum for layer in old for tier in layer.tiers or () if tier.quorum is not None]
+    never = {roles for conditions in quorums for roles in conditions.never_only}
+    policies = {named for conditions in quorums for named in conditions.policies}
     return max(len(never), len(policies)) <= MAX_TOLD_SETS or [
         (layer.ground, layer.tiers) for layer in new
     ] == [(layer.ground, layer.tiers) for layer in old]
@@ -250,9 +255,10 @@ def _refuses(fit: Fit) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """New tiers and old ones; of each list the first that fits decides.
+    """The new and old tiers of one layer. In each list, the first match decides.
 
-    As many tiers as `alike` begin both lists, and `places` finds a new one by its name: both only save work.
+    Two fields only save work: `alike` is the length of the lists' common prefix, and `places` maps a new tier's
+    name to its index.
     """
 
     new: tuple[Fit, ...]
@@ -264,29 +270,30 @@ class _Pair:
 
     @classmethod
     def of(cls, new: Layer, old: Layer, denies: list[tuple[Deny, Ground]], effort: Effort) -> _Pair:
-        """Both with their grounds."""
+        """Pair the tiers of two layers, each with its context."""
         mine = tuple(Fit(tier, new.ground) for tier in new.tiers or ())
         theirs = tuple(Fit(tier, old.ground) for tier in old.tiers or ())
         alike = next(
-            (place for place, (a, b) in enumerate(zip(mine, theirs, strict=False)) if a != b),
+            (index for index, (a, b) in enumerate(zip(mine, theirs, strict=False)) if a != b),
             min(len(mine), len(theirs)),
         )
         places = {fit.tier.name: at for at, fit in enumerate(mine)}
         return cls(mine, theirs, denies, alike, places, effort)
 
     def holds(self) -> bool:
-        """Whether the new list is surely at least as strict: its words, and what it tells and freezes."""
-        return all(self._kept(place) for place in range(self.alike, len(self.new))) and all(
-            self._noticed(place) for place in range(self.alike, len(self.old))
+        """Return True if the new tiers are provably at least as strict, including their notifications and freezes."""
+        return all(self._kept(index) for index in range(self.alike, len(self.new))) and all(
+            self._noticed(index) for index in range(self.alike, len(self.old))
         )
 
-    def _kept(self, place: int) -> bool:
-        """Whether whatever this new tier lets pass, as the first that surely fits, the old ones let pass as mildly.
+    def _kept(self, index: int) -> bool:
+        """Return True if the old tiers are no stricter for any spend whose first certain match is the new tier
+        `index`.
 
-        The old tiers are gone through in order, until one that surely fits. All before it that fit or may fit have
-        their say as well.
+        The old tiers are checked in order, up to one that certainly matches. Earlier ones that may match also
+        count.
         """
-        mine = self.new[place]
+        mine = self.new[index]
         if _refuses(mine):
             return True
         known = Known(self.effort, (mine,))
@@ -294,17 +301,17 @@ class _Pair:
             self.effort.spend(1 + len(mine.tier.clauses) * len(theirs.tier.limits))
             if mine == theirs:
                 return True
-            if self._stands_before(place, theirs):
+            if self._shadowed_by(index, theirs):
                 continue
-            if not self._answered(place, other):
+            if not self._answered(index, other):
                 return False
             if fits(theirs, known):
                 return True
-        # No old tier need fit, and then it was refused.
-        return self._never_first(self.new, place, known) or denied(self.denies, known)
+        # Possibly no old tier matches, in which case the old policy refused the spend.
+        return self._never_first(self.new, index, known) or denied(self.denies, known)
 
     def _answered(self, new: int, old: int) -> bool:
-        """Whether the old tier's demands are kept where the new one is the first that surely fits."""
+        """Return True if the requirements of tier `old` are met whenever tier `new` is the first certain match."""
         mine, theirs = self.new[new], self.old[old]
         if _at_least(mine, theirs, mine.clauses):
             return True
@@ -316,7 +323,7 @@ class _Pair:
         )
         if not sure:
             return False
-        # Where the old tier only may fit, an earlier new one that may fit as well demands as much.
+        # If the old tier is undecidable, an earlier new tier that may also match must require as much.
         known = Known(self.effort, (mine,), (theirs,))
         return (
             clash(known)
@@ -324,32 +331,34 @@ class _Pair:
             or any(_at_least(fit, theirs, mine.clauses) and may_fit(fit, known) for fit in self.new[:new])
         )
 
-    def _stands_before(self, place: int, theirs: Fit) -> bool:
-        """Whether an old tier, unchanged, catches its spends before this new one can."""
-        at = self.places.get(theirs.tier.name, place)
-        return at < place and self.new[at] == theirs
-
-    def _noticed(self, place: int) -> bool:
-        """Whether whatever an old tier tells or freezes is told or frozen still.
-
-        One that lets spends pass tells of those; where they are refused now there is nothing to tell.
+    def _shadowed_by(self, index: int, theirs: Fit) -> bool:
+        """Return True if the old tier appears unchanged before the new tier `index`, and so matches its spends
+        first.
         """
-        theirs = self.old[place]
+        at = self.places.get(theirs.tier.name, index)
+        return at < index and self.new[at] == theirs
+
+    def _noticed(self, index: int) -> bool:
+        """Return True if the notifications and freezes of the old tier `index` still happen.
+
+        A tier that allows spends notifies about those. If they are now refused, no notification is needed.
+        """
+        theirs = self.old[index]
         notify, freeze = theirs.tier.notify, theirs.tier.then.freeze
         known = Known(self.effort, (theirs,))
-        if not (notify or freeze) or denied(self._as_loud(notify, freeze), known):
+        if not (notify or freeze) or denied(self._alarming_denies(notify, freeze), known):
             return True
         passes = not _refuses(theirs)
         for other, mine in enumerate(self.new):
             loud = (mine.tier.notify or not notify) and (mine.tier.then.freeze or not freeze)
             enough = loud or (passes and _refuses(mine))
-            if not enough and not self._never_first_both(other, place):
+            if not enough and not self._never_first_both(other, index):
                 return False
             if fits(mine, known):
                 return True
         return passes
 
-    def _as_loud(self, notify: bool, freeze: bool) -> list[tuple[Deny, Ground]]:
+    def _alarming_denies(self, notify: bool, freeze: bool) -> list[tuple[Deny, Ground]]:
         return [
             (rule, ground)
             for rule, ground in self.denies
@@ -357,20 +366,20 @@ class _Pair:
         ]
 
     def _never_first_both(self, new: int, old: int) -> bool:
-        """Whether no spend has these two as the first tiers that surely fit."""
+        """Return True if no spend has both of these tiers as its first certain match."""
         both = Known(self.effort, (self.new[new], self.old[old]))
         return clash(both) or self._never_first(self.new, new, both) or self._never_first(self.old, old, both)
 
     @staticmethod
-    def _never_first(tiers: tuple[Fit, ...], place: int, known: Known) -> bool:
-        """Whether an earlier tier surely fits."""
-        return any(fits(tier, known) for tier in tiers[:place])
+    def _never_first(tiers: tuple[Fit, ...], index: int, known: Known) -> bool:
+        """Return True if a tier before `index` provably matches."""
+        return any(fits(tier, known) for tier in tiers[:index])
 
 
 PARTS: tuple[Callable[[Layers, Layers], bool], ...] = (
-    _network, _evil, _settings, _receive_only, _leaves, _frozen, _intents, _change, _told, _alarms, _swaps,
+    _network, _evil, _settings, _receive_only, _leaves, _frozen, _intents, _change, _verdict_overflow, _alarms, _swaps,
 )  # fmt: skip
-"""What is compared first: is the new at least as strict in this?"""
+"""The cheap comparisons, which run first. Each returns True if the new layers are at least as strict."""
 
 COSTLY: tuple[Callable[[Layers, Layers, Effort], bool], ...] = (_velocity, _deny, _tiers, _rescue)
-"""The same of what grows with the square of a profile's size, or faster."""
+"""The comparisons whose cost is quadratic or worse in a profile's size, and which are charged to an `Effort`."""

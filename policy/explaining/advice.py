@@ -31,7 +31,7 @@ def advice(reason: Reason, profile: Profile, facts: Facts) -> str:
     """Return what would resolve `reason`. Never raises."""
     try:
         return ADVICE[reason.tag](Look(reason, layer_of(reason, profile) or profile, facts))
-    except Exception as fault:
+    except Exception as error:
         return f"no advice is available ({type(error).__name__})"
 
 

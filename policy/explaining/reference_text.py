@@ -147,7 +147,8 @@ A limit under `velocity` applies to the whole wallet, but each node counts only 
 If *f* of the *n* nodes are malicious, rotating quorums of *t* can spend (n-f)/(t-f) times what one honest node allows.
 So each node enforces its part, `floor(limit * (t-f) / (n-f))`: half of the limit in a 2-of-3 or a 3-of-5.
 
-`evil_nodes` is *f*. The default is 1 with three or more nodes, and 0 otherwise.
+`evil_nodes` is *f*.
+The default is 1 with three or more nodes, and 0 otherwise.
 It is capped at t-1, because t malicious nodes can sign anything.
 The wallet's limit holds only if no honest node has a higher one.
 `assent policy lint` checks all their profiles together.

@@ -1,1 +1,1 @@
-"""Who can sign what, and the worst loss."""
+"""Analysis of a wallet's policies together: who can sign what, and the worst-case loss."""

@@ -1,4 +1,4 @@
-"""What a node says of a spend that is made up for the purpose, asked of the real judge: alone, or with which yeses."""
+"""Probes the real judge with synthetic spends, to find out which approvals a node needs before it signs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _FAR_MS = 400 * 86_400_000
 
 @dataclass(frozen=True, slots=True, order=True)
 class Need:
-    """What a node's yes takes: its owner's, other people's, a grant, a delay. Nothing: it approves by itself."""
+    """What a node needs before it approves: its owner, other approvers, a grant or a delay. All False is automatic."""
 
     owner: bool = False
     people: bool = False
@@ -44,12 +44,12 @@ class Need:
 
     @property
     def humans(self) -> bool:
-        """Whether a person must do something for this very spend, or have granted it."""
+        """True if a person must approve the spend or must have issued a grant for it."""
         return self.owner or self.people or self.grant
 
     @property
     def words(self) -> str:
-        """In a word or two."""
+        """A short label, such as "owner+wait" or "alone"."""
         names = ("owner", "people", "grant", "wait")
         given = (self.owner, self.people, self.grant, self.wait)
         return "+".join(name for name, is_needed in zip(names, given, strict=True) if is_needed) or "alone"
@@ -60,7 +60,7 @@ ALONE = Need()
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The mildest that a node says: what it needs (None: it never signs), what of the quorum, by which tiers."""
+    """The easiest way to get a node's approval: its `need` (None if it never signs), quorum requirements and tiers."""
 
     need: Need | None
     conditions: Conditions = NO_DEMANDS
@@ -70,10 +70,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the wallet: its role, and its profile as the survey asks it.
+    """A node of the wallet, with its role and the profile that the survey probes.
 
-    A fee is what every spend pays to somebody else, so spends made up here pay none and profiles are asked without
-    their least fee. `digest` stays that of the profile in force. Where `is_unaided`, no yes and no grant is tried.
+    Synthetic spends pay no fee, so `profile` has no minimum fee. `digest` is still that of the active profile.
+    If `is_unaided`, no approvals or grants are tried.
     """
 
     role: str
@@ -83,12 +83,12 @@ class Member:
 
     @classmethod
     def of(cls, role: str, profile: Profile) -> Member:
-        """The node with this role and profile."""
+        """Return the member for a node with this role and active profile."""
         return cls(role, feeless(profile), profile.digest)
 
     @property
     def needs(self) -> tuple[Need, ...]:
-        """What could help at all to get its yes, the mildest first."""
+        """The combinations of approvals, grant and delay that are worth trying, easiest first."""
         tiers = [tier for layer in layers(self.profile) for tier in layer.tiers]
         asks = [tier.then.ask for tier in tiers if tier.then.ask is not None]
         owner = any(ask.owner for ask in asks)
@@ -96,25 +96,25 @@ class Member:
         people = people or any(clause.key == "approved_by" for clause in clauses_of(self.profile))
         grant = any(tier.then.grant for tier in tiers)
         wait = any(tier.then.wait for tier in tiers)
-        found = [
+        candidates = [
             Need(*given)
             for given in product(
                 *([False, True] if useful else [False] for useful in (owner, people, grant, wait))
             )
         ]
-        found = [need for need in found if not (self.is_unaided and need.humans)]
-        return tuple(sorted(found, key=lambda n: (n.owner + n.people + n.grant, n.wait, n)))
+        candidates = [need for need in candidates if not (self.is_unaided and need.humans)]
+        return tuple(sorted(candidates, key=lambda n: (n.owner + n.people + n.grant, n.wait, n)))
 
 
 def feeless(profile: Profile) -> Profile:
-    """The profile without a least fee, whatever else it says of fees."""
+    """Return the profile with its minimum fee and minimum fee rate removed."""
     none: dict[str, Written[int | None]] = {FEE_MIN.key: Written(None), FEE_MIN_RATE.key: Written(None)}
     base = None if profile.base is None else feeless(profile.base)
     return replace(profile, written={**profile.written, **none}, base=base)
 
 
 def made_spend(place: Place, sats: int, now: Circumstance, profile: Profile) -> Spend:
-    """One coin, paid out in full to one kind of place, without a fee."""
+    """Build a spend of one coin, paid in full to `place`, with no fee."""
     each, rest = divmod(sats, now.outputs)
     amounts = [each + (number < rest) for number in range(now.outputs)]
     sequence = 0xFFFFFFFD if now.replaceable else 0xFFFFFFFE
@@ -130,7 +130,7 @@ def _own_script() -> bytes:
 def facts_for(
     member: Member, place: Place, sats: int, now: Circumstance, wallet: WalletFacts, book: Book | None = None
 ) -> Facts:
-    """All that a node would know of such a spend while nobody has said anything."""
+    """Build a node's facts for a synthetic spend that nobody has approved yet."""
     spend = made_spend(place, sats, now, member.profile)
     payments = tuple((out.payee, out.amount_sats) for out in spend.outputs_to_others)
     intent = Intent(b"\x01" * 32, now.device, now.coin, payments, 2**50, now.now_ms + _FAR_MS, now.now_ms)
@@ -148,7 +148,7 @@ def facts_for(
 
 
 def _book(place: Place, now: Circumstance) -> Book:
-    """A fresh book; one old payment of nothing in it, where the place counts as paid before."""
+    """Return an empty book or, if the recipient counts as paid before, one with an old payment of zero."""
     if not now.paid_before:
         return Book()
     return Book.of(
@@ -157,7 +157,7 @@ def _book(place: Place, now: Circumstance) -> Book:
 
 
 def ask(member: Member, place: Place, sats: int, now: Circumstance, wallet: WalletFacts) -> Answer:
-    """The mildest thing that gets this node's yes to such a spend, if anything does."""
+    """Return the easiest way to get this node's approval of a synthetic spend, if there is one."""
     plain = facts_for(member, place, sats, now, wallet)
     codes: tuple[str, ...] = ()
     for need in member.needs:
@@ -172,7 +172,7 @@ def ask(member: Member, place: Place, sats: int, now: Circumstance, wallet: Wall
 
 
 def _hopeless(profile: Profile, judgement: Judgement) -> bool:
-    """Whether it is refused for what no yes, grant or delay can change."""
+    """Return True if the spend is refused for a reason that no approval, grant or delay can remove."""
     if judgement.outcome is not Outcome.REFUSE or any(c.key == "approved_by" for c in clauses_of(profile)):
         return False
     refusing = {reason.tag for reason in judgement.reasons if reason.outcome is Outcome.REFUSE}
@@ -180,7 +180,7 @@ def _hopeless(profile: Profile, judgement: Judgement) -> bool:
 
 
 def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[Facts]:
-    """The same facts with what a need stands for; several where delays differ."""
+    """Yield the facts with `need` satisfied, once for each distinct delay if it includes waiting."""
     assert plain.clock is not None
     now_ms = plain.clock.now_ms
     changes = plain
@@ -195,7 +195,7 @@ def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[
 
 
 def waited(profile: Profile, facts: Facts) -> Iterator[Facts]:
-    """The same facts after each delay that a profile names."""
+    """Yield the facts as they would be after each distinct delay in the profile."""
     tiers = [tier for layer in layers(profile) for tier in layer.tiers]
     now_ms = 0 if facts.clock is None else facts.clock.now_ms
     for delay in sorted({tier.then.wait.delay_ms for tier in tiers if tier.then.wait is not None}):
@@ -203,7 +203,7 @@ def waited(profile: Profile, facts: Facts) -> Iterator[Facts]:
 
 
 def _people(profile: Profile, now_ms: int) -> tuple[PersonSaid, ...]:
-    """A yes from as many people of each role as any rule could want."""
+    """Return enough approvals from each role to satisfy any rule of the profile."""
     wanted: dict[str, int] = {}
     distinct = 0
     for layer in layers(profile):
@@ -223,15 +223,15 @@ def _people(profile: Profile, now_ms: int) -> tuple[PersonSaid, ...]:
 
 
 def _fitting(profile: Profile, facts: Facts) -> Iterator[str]:
-    """The tier that decides in each layer, by name."""
+    """Yield the name of the deciding tier in each layer."""
     for layer in layers(profile):
-        found = fitting_tier(layer, facts)
-        if found is not None:
-            yield found.name
+        tier = fitting_tier(layer, facts)
+        if tier is not None:
+            yield tier.name
 
 
 def fitting_tier(profile: Profile, facts: Facts) -> Tier | None:
-    """The first tier of one profile, without its base, that fits."""
+    """Return the first matching tier of a profile, ignoring its base, or None."""
 
     def holds(clause: Clause) -> bool | None:
         return said_of(clause, profile, facts).holds

@@ -1,4 +1,4 @@
-"""Bands of amounts: between two neighbouring thresholds of any profile, every amount gets the same answers."""
+"""Amount bands. All amounts between two neighbouring thresholds of the profiles get the same answers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from policy.quorum import Conditions, Seat
 from taproot.spend import MAX_MONEY_SATS
 
 Quorum = frozenset[str]
-"""Nodes that sign together, by role."""
+"""The roles of the nodes that sign together."""
 
 _AMOUNTS = frozenset({"sent_up_to", "sent_above", "total_up_to", "total_above"})
 _EACH = frozenset({"each_up_to", "each_above"})
@@ -26,7 +26,7 @@ _EACH = frozenset({"each_up_to", "each_above"})
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """One band of one place under one circumstance: above `above`, up to `up_to` sats, and what each node says."""
+    """Each node's answer for one destination class, one circumstance, and amounts in (`above`, `up_to`] sats."""
 
     place: Place
     now: Circumstance
@@ -36,7 +36,7 @@ class Cell:
 
 
 def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Iterator[int]:
-    """Every amount after which this profile may answer differently, for a payment in so many outputs."""
+    """Yield each amount above which the profile may answer differently, for a payment split over `outputs` outputs."""
     for layer in layers(profile):
         for setting, times in ((AMOUNT_SENT, 1), (AMOUNT_TOTAL, 1), (AMOUNT_OUTPUT, outputs)):
             limit = layer.value(setting)
@@ -55,7 +55,7 @@ def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Itera
                 yield clause.value * outputs
         for rule in rules:
             if rule.sum_sats is not None:
-                # A rule of this layer's base is judged by the base's own number of evil nodes.
+                # A base's rule uses the base's own `evil_nodes`.
                 for each in layers(layer):
                     yield node_part(rule.sum_sats, each, wallet)
 
@@ -63,7 +63,7 @@ def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Itera
 def cells(
     members: Sequence[Member], wallet: WalletFacts, places: Iterable[Place], nows: Sequence[Circumstance]
 ) -> Iterator[Cell]:
-    """What each node says, for every place, circumstance and band; the largest amount of a band speaks for it."""
+    """Yield a cell for every destination class, circumstance and band, probing each band at its largest amount."""
     for now in nows:
         own = {member.role: set(thresholds(member.profile, wallet, now.outputs)) for member in members}
         cuts = set[int]().union(*own.values())
@@ -71,12 +71,12 @@ def cells(
             least = place.least_sats * now.outputs
             if place.own:
                 least = max(least, *(_least_output(member.profile) for member in members))
-            # Nothing leaves to the wallet itself, so amounts make no difference.
+            # A self-transfer sends nothing to others, so its amount does not matter.
             inner = [] if place.own else sorted(cut for cut in cuts if least <= cut < MAX_MONEY_SATS)
             edges = [least - 1, *inner, MAX_MONEY_SATS]
             answers: dict[str, Answer] = {}
             for above, up_to in pairwise(edges):
-                # A node changes its mind only at a threshold of its own.
+                # A node's answer changes only at one of its own thresholds.
                 asked = [m for m in members if not answers or above in own[m.role]]
                 answers = answers | {m.role: ask(m, place, up_to, now, wallet) for m in asked}
                 yield Cell(place, now, above, up_to, answers)
@@ -92,7 +92,7 @@ def _least_output(profile: Profile) -> int:
 def satisfied(
     conditions: Conditions, quorum: Quorum, digests: Mapping[str, bytes], liars: Quorum = frozenset()
 ) -> bool:
-    """Whether a quorum keeps what one of its nodes demands; `liars` claim whatever policy is asked for."""
+    """Return True if `quorum` meets `conditions`. Nodes in `liars` claim whichever policy is required."""
     asked = Conditions(
         conditions.need_nodes,
         conditions.roles,
@@ -104,7 +104,7 @@ def satisfied(
 
 
 def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: frozenset[Need]) -> bool:
-    """Whether all of a quorum sign, each needing no more than one of these, and satisfied with one another."""
+    """Return True if every node in `quorum` signs with one of `needs` and accepts that quorum."""
     return all(
         cell.answers[role].need in needs and satisfied(cell.answers[role].conditions, quorum, digests)
         for role in quorum
@@ -112,14 +112,14 @@ def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: froze
 
 
 def subsets(roles: Iterable[str], least: int) -> Iterator[Quorum]:
-    """Every set of at least so many, the smallest first."""
+    """Yield every subset of `roles` with at least `least` members, smallest first."""
     names = tuple(roles)
     for size in range(max(0, least), len(names) + 1):
         yield from (frozenset(chosen) for chosen in combinations(names, size))
 
 
 def smallest(found: Iterable[Quorum]) -> tuple[Quorum, ...]:
-    """Those that hold none of the others."""
+    """Return the minimal quorums: those that contain no other."""
     kept: list[Quorum] = []
     for quorum in sorted(set(found), key=lambda q: (len(q), sorted(q))):
         if not any(other <= quorum for other in kept):

@@ -1,7 +1,7 @@
-"""The circumstances that rules ask for besides place and amount: who asks, when, with which coin, in how many outputs.
+"""The inputs of rules other than destination and amount: requester, time, coin and number of outputs.
 
-Only what some rule of the profiles asks for varies. A thief chooses what suits him, so whatever is possible under
-any of these circumstances counts as possible.
+Only the inputs that some rule checks are varied. An attacker picks the most favourable ones, so anything
+possible under one circumstance counts as possible.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from policy.profile.values import CoinSet, Hours, Value, Words
 from taproot import OutPoint, WalletPath
 
 MAX_CIRCUMSTANCES = 64
-"""How many are looked at; of more, the survey says so."""
+"""The maximum number of circumstances examined. The survey reports when there are more."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _COIN = OutPoint(b"\x5a" * 32, 0)
@@ -28,7 +28,7 @@ _PATH = WalletPath(0, 0)
 
 @dataclass(frozen=True, slots=True)
 class Circumstance:
-    """One way things may stand; the first of all is the plain one."""
+    """One combination of requester, time, coin and number of outputs. The defaults describe an ordinary spend."""
 
     now_ms: int
     client: str = "client"
@@ -42,14 +42,14 @@ class Circumstance:
 
 
 def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Circumstance, ...], bool]:
-    """The circumstances that these profiles tell apart, and whether there are more than are looked at."""
+    """Return the circumstances that the profiles distinguish, and True if that list was truncated."""
     every = tuple(profiles)
     clauses = [clause for profile in every for clause in clauses_of(profile)]
     keys = {clause.key for clause in clauses}
     devices = sorted(
         {name for p in every for layer in layers(p) if layer.intents for name in layer.intents.devices}
     )
-    found = product(
+    combinations = product(
         list(_moments(every, now_ms)),
         ["client", *_words(clauses, "asked_by")],
         [(), *((role,) for role in _words(clauses, "asked_by_role"))],
@@ -62,7 +62,7 @@ def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Ci
     kept = tuple(
         Circumstance(moment, client, roles, device, coin, path, before, replaceable, outputs)
         for moment, client, roles, device, (coin, path), before, replaceable, outputs in islice(
-            found, MAX_CIRCUMSTANCES + 1
+            combinations, MAX_CIRCUMSTANCES + 1
         )
     )
     return kept[:MAX_CIRCUMSTANCES], len(kept) > MAX_CIRCUMSTANCES
@@ -75,7 +75,7 @@ def _words(clauses: list[Clause], key: str) -> list[str]:
 
 
 def _coins(clauses: list[Clause]) -> Iterator[tuple[OutPoint, WalletPath]]:
-    """A coin that nobody names, and one of each set that a rule names."""
+    """Yield a coin that no rule names, then sample coins from each set that a rule names."""
     yield _COIN, _PATH
     for value in dict.fromkeys(clause.value for clause in clauses if isinstance(clause.value, CoinSet)):
         if value.outpoints:
@@ -85,7 +85,7 @@ def _coins(clauses: list[Clause]) -> Iterator[tuple[OutPoint, WalletPath]]:
 
 
 def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
-    """As many outputs as all profiles allow, where a limit is on each output: a thief pays himself in many."""
+    """Return the largest allowed output count if amounts are limited per output, since a thief can split a payment."""
     layered = [layer for profile in profiles for layer in layers(profile)]
     limited = {"each_up_to", "each_above"} & keys or any(
         layer.value(AMOUNT_OUTPUT) is not None for layer in layered
@@ -95,7 +95,7 @@ def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
 
 
 def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
-    """This moment; and where rules name days or hours, one moment of the week for each way they can fall."""
+    """Yield `now_ms`, and one time of the week for each distinct outcome of the `days` and `hours` conditions."""
     clocks = [
         (layer.zone.tz, clause.value)
         for profile in profiles
@@ -103,7 +103,7 @@ def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
         for clause in clauses_of(layer, below=False)
         if clause.key in {"days", "hours"} and layer.zone is not None
     ]
-    found: dict[tuple[bool, ...], int] = {_falls(clocks, now_ms): now_ms}
+    moments: dict[tuple[bool, ...], int] = {_falls(clocks, now_ms): now_ms}
     for zone in dict.fromkeys(zone for zone, _ in clocks):
         minutes = {m for _, v in clocks if isinstance(v, Hours) for m in (v.start, v.end % (24 * 60))}
         local = (_EPOCH + timedelta(milliseconds=now_ms)).astimezone(zone)
@@ -113,17 +113,17 @@ def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
                     hour=minute // 60, minute=minute % 60, second=0, microsecond=0
                 )
                 at_ms = (at - _EPOCH) // timedelta(milliseconds=1)
-                found.setdefault(_falls(clocks, at_ms), at_ms)
-    yield from found.values()
+                moments.setdefault(_falls(clocks, at_ms), at_ms)
+    yield from moments.values()
 
 
 def _falls(clocks: list[tuple[tzinfo, Value]], at_ms: int) -> tuple[bool, ...]:
-    """Which of these days and hours a moment falls into."""
-    said = []
+    """Return, for each `days` or `hours` value, whether it contains the time `at_ms`."""
+    matches = []
     for zone, value in clocks:
         local = (_EPOCH + timedelta(milliseconds=at_ms)).astimezone(zone)
         if isinstance(value, Hours):
-            said.append(value.holds(local.hour * 60 + local.minute))
+            matches.append(value.holds(local.hour * 60 + local.minute))
         elif isinstance(value, Words):
-            said.append(DAYS[local.weekday()] in value.words)
-    return tuple(said)
+            matches.append(DAYS[local.weekday()] in value.words)
+    return tuple(matches)

@@ -1,14 +1,15 @@
-"""The worst loss: the most that can leave in a window, without a person's yes, once given nodes are a thief's.
+"""The worst-case loss: the most that can be spent in a window, with no manual approval, once given nodes are
+stolen.
 
-Stolen nodes sign anything and claim anything. Each honest node signs what it approves by itself, as often as its
-own part of its limits allows, and the thief chooses amounts, places, circumstances and who takes turns. So a way to
-sign is a set of honest nodes that, with the stolen ones, satisfies all of them, for one band of amounts; its
-payments use up the budgets of each of its honest nodes; and what is the most is `policy.exposure.packing`'s question.
+Stolen nodes sign and claim anything. Each honest node signs what it approves automatically, up to its share of
+its limits. The thief chooses the amounts, destinations, circumstances and quorums. A *way* to sign is a set of
+honest nodes that, together with the stolen ones, satisfies all of them for one band of amounts. Its payments
+use up the budgets of its honest nodes, and `policy.exposure.packing` maximises the total.
 
-What comes out is carried out against the real judge and real books. Where that does not reach it, it is called an
-upper bound: too high, never too low. Limits on fees, on the number of recipients and per initiator are not looked at
-(a thief pays the least fee, himself, and may hold every client), and a payment goes to one kind of place. Standing
-grants are left out: they are a person's yes.
+The resulting plan is replayed against the real judge and real books. If the replay falls short, the figure is
+reported as an upper bound. Limits on fees, on the number of recipients and per initiator are ignored, because a
+thief pays the minimum fee, pays one address and may control every client. Each payment goes to one destination
+class. Grants are ignored, since they are manual approvals.
 """
 
 from __future__ import annotations
@@ -31,13 +32,13 @@ from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Vel
 from taproot.spend import MAX_MONEY_SATS
 
 MAX_SWITCHES = 3
-"""How many rules that look at what was spent so far are tried both ways."""
+"""The maximum number of velocity-dependent rules that are tried both with and without budget left."""
 
 DAY = Rolling(86_400_000)
 _AUTOMATIC = frozenset({ALONE, Need(wait=True)})
 _HOUR_MS = 3_600_000
 _SHORTEST_MS = {
-    # Where clocks change, a day has two hours less at most.
+    # A daylight saving change shortens a day by at most two hours.
     Period.DAY: 22 * _HOUR_MS,
     Period.WEEK: (7 * 24 - 2) * _HOUR_MS,
     Period.MONTH: (28 * 24 - 2) * _HOUR_MS,
@@ -47,7 +48,7 @@ _SHORTEST_MS = {
 
 @dataclass(frozen=True, slots=True)
 class Payments:
-    """Part of a plan: these honest nodes sign so many payments to one kind of place, of so much together."""
+    """One step of a theft plan: the honest `signers` sign `payments` payments to `place`, totalling `sats`."""
 
     place: str
     signers: tuple[str, ...]
@@ -57,10 +58,11 @@ class Payments:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The most that can leave in a window to a place (""; any), when these nodes are stolen; None: everything.
+    """The most that can be spent to `place` ("" for any) in a window with these nodes stolen. None means
+    everything.
 
-    `exact`: the plan was tried and reaches it; else it is an upper bound. `waits`: some of it only after a delay that
-    nobody cancels.
+    `exact` is True if replaying the plan reached `sats`; otherwise it is an upper bound. `waits` is True if
+    part of the loss needs a delay that nobody cancels.
     """
 
     stolen: tuple[str, ...]
@@ -73,7 +75,7 @@ class Loss:
 
 
 def windows_of(profiles: Iterable[Profile]) -> tuple[Window, ...]:
-    """A day, and each window that a profile names, the shortest first."""
+    """Return the 24h window and every window in the profiles' velocity limits, shortest first."""
     named: dict[Window, None] = {DAY: None}
     for profile in profiles:
         for layer in layers(profile):
@@ -82,7 +84,7 @@ def windows_of(profiles: Iterable[Profile]) -> tuple[Window, ...]:
 
 
 def length_ms(window: Window) -> int:
-    """How long a window is at most, to compare windows by."""
+    """Return a window's length for comparisons, using the longest month or year for calendar windows."""
     match window:
         case Rolling():
             return window.length_ms
@@ -95,11 +97,11 @@ def length_ms(window: Window) -> int:
 
 
 def times_within(limit: Window, horizon: Window) -> int | None:
-    """How often a limit's window can be filled within a horizon; None when that is not bounded.
+    """Return how many times a limit can be used in full within `horizon`, or None if that is unbounded.
 
-    A rolling window is full again once it has passed: ceil(H / w) times within H, a burst at the beginning of each.
-    A stretch of the calendar counts anew at its boundary: H may begin just before one, touching
-    2 + floor((H - 2) / shortest) of them at most.
+    A rolling window of length w can be used ceil(H / w) times within H, with a burst at the start of each. A
+    calendar window resets at its boundary. H may start just before one, and so touches at most 2 + floor((H -
+    2) / shortest) periods.
     """
     if isinstance(limit, Lifetime):
         return 1
@@ -113,26 +115,26 @@ def times_within(limit: Window, horizon: Window) -> int | None:
     return 2 + (length - 2) // _SHORTEST_MS[limit.period]
 
 
-# Rules that look at what was spent so far.
+# Rules that depend on earlier spends.
 
 
 def faces(profile: Profile) -> tuple[tuple[Profile, ...], bool]:
-    """The profile as it judges with an empty book and with budgets used up, and whether some cases are left out.
+    """Return the profile's variants with budgets empty or used up, and True if some variants were omitted.
 
-    A tier that fits only while a window has room stops fitting, and so lets a later tier decide; a deny rule that
-    holds only while there is room stops holding. Each such rule is tried both ways.
+    Once a window is full, a tier that depends on it stops matching, so a later tier decides, and a deny rule
+    that depends on it stops applying. Each such rule is tried both ways.
     """
     rules: tuple[Tier | Deny, ...] = (*profile.tiers, *profile.deny)
     switched = [rule.name for rule in rules if _looks_back(rule)]
     below = ((profile.base,), False) if profile.base is None else faces(profile.base)
     kept = switched[:MAX_SWITCHES]
-    found = []
+    variants = []
     for off in product([False, True], repeat=len(kept)):
         names = {name for name, is_off in zip(kept, off, strict=True) if is_off}
         tiers = tuple(face for tier in profile.tiers for face in _without(tier, names))
         deny = tuple(rule for rule in profile.deny if rule.name not in names or not _backward(rule.clauses))
-        found += [replace(profile, tiers=tiers, deny=deny, base=base) for base in below[0]]
-    return tuple(found), len(switched) > len(kept) or below[1]
+        variants += [replace(profile, tiers=tiers, deny=deny, base=base) for base in below[0]]
+    return tuple(variants), len(switched) > len(kept) or below[1]
 
 
 def _backward(clauses: tuple[Clause, ...]) -> bool:
@@ -154,7 +156,7 @@ def _without(tier: Tier, names: set[str]) -> Iterator[Tier]:
 
 
 def _budgets(member: Member, cell: Cell, wallet: WalletFacts, horizon: Window) -> Iterator[Budget]:
-    """Every limit of a node that a payment of this cell uses up."""
+    """Yield every budget of `member` that a payment in `cell` uses."""
     facts = facts_for(member, cell.place, cell.up_to, cell.now, wallet)
     for depth, layer in enumerate(layers(member.profile)):
         tier = fitting_tier(layer, facts)
@@ -192,7 +194,7 @@ def _of_rule(
 
 
 class Thefts:
-    """Everything that honest nodes approve by themselves, worked out once for all questions about one wallet."""
+    """Computes worst-case losses for one wallet, from a precomputed table of what each node approves automatically."""
 
     def __init__(
         self,
@@ -207,19 +209,19 @@ class Thefts:
         self._faces: dict[str, tuple[Member, ...]] = {}
         self.complete = True
         for member in members:
-            found, left_out = faces(member.profile)
+            variants, left_out = faces(member.profile)
             self.complete = self.complete and not left_out
-            self._faces[member.role] = tuple(replace(member, profile=face) for face in found)
+            self._faces[member.role] = tuple(replace(member, profile=face) for face in variants)
         payable = [place for place in places if not place.own]
         every = [
             replace(face, role=f"{role}#{number}", is_unaided=True)
-            for role, found in self._faces.items()
-            for number, face in enumerate(found)
+            for role, variants in self._faces.items()
+            for number, face in enumerate(variants)
         ]
         self._cells = tuple(cells(every, wallet, payable, nows))
 
     def worst(self, stolen: Quorum, window: Window, place: str = "") -> Loss:
-        """The worst loss with these nodes stolen, to one kind of place or ("") to any."""
+        """Return the worst loss with these nodes stolen, to the destination class `place` or ("") to any."""
         budgets: dict[str, Budget] = {}
         seen: dict[Way, tuple[Cell, Quorum, bool]] = {}
         for cell in self._cells:
@@ -229,7 +231,7 @@ class Thefts:
         ways = _joined(seen)
         taken = in_phases(tuple(ways), budgets)
         names = tuple(sorted(stolen))
-        waits = any(found[2] for found in seen.values())
+        waits = any(source[2] for source in seen.values())
         if taken is None or taken.sats >= MAX_MONEY_SATS:
             return Loss(names, window, place, None, self.complete, waits)
         plan = tuple(
@@ -242,7 +244,7 @@ class Thefts:
     def _rehearsed(
         self, taken: Packed, ways: Mapping[Way, tuple[Cell, Quorum, bool]], stolen: Quorum, window: Window
     ) -> bool:
-        """Whether the plan comes off, against the real judge and real books."""
+        """Return True if the plan succeeds against the real judge and real books."""
         theft = Rehearsal(self._members, self._wallet, stolen)
         for part in taken.plan:
             cell, signers, _ = ways[part.way]
@@ -252,11 +254,13 @@ class Thefts:
     def _ways(
         self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget]
     ) -> Iterator[tuple[Way, Quorum, bool]]:
-        """The smallest sets of honest nodes that sign this cell with the stolen ones, and what each uses up."""
+        """Yield each minimal set of honest nodes that signs `cell` with the stolen ones, and add its limits to
+        `budgets`.
+        """
         honest = [role for role in self._faces if role not in stolen]
         for chosen in self._chosen(cell, honest):
             willing = [role for role in honest if role in chosen]
-            found = [
+            groups = [
                 group
                 for group in subsets(willing, max(1, self._wallet.t - len(stolen)))
                 if all(
@@ -264,7 +268,7 @@ class Thefts:
                     for role in group
                 )
             ]
-            for group in smallest(found):
+            for group in smallest(groups):
                 uses = {
                     budget.name: budget
                     for role in group
@@ -276,7 +280,7 @@ class Thefts:
                 yield Way(frozenset(uses), cell.above + 1, cell.up_to), group, waits
 
     def _chosen(self, cell: Cell, honest: list[str]) -> Iterator[dict[str, str]]:
-        """For each honest node one face that approves by itself, in every combination."""
+        """Yield every combination of one automatically approving profile variant per honest node that has one."""
         options = {
             role: [
                 key
@@ -291,7 +295,7 @@ class Thefts:
 
 
 def _joined(seen: Mapping[Way, tuple[Cell, Quorum, bool]]) -> dict[Way, tuple[Cell, Quorum, bool]]:
-    """Ways that use the same budgets in bands that touch are one; one within another is left out."""
+    """Merge the ways that use the same budgets and whose amount ranges touch or overlap."""
     groups: dict[frozenset[str], list[Way]] = {}
     for way in seen:
         groups.setdefault(way.budgets, []).append(way)

@@ -1,7 +1,7 @@
-"""How much can leave when signers take turns: the exact optimum of a small packing problem.
+"""Maximises the amount that rotating quorums can spend, as a small packing problem.
 
-A way to sign names the budgets that every payment by it uses up (those of its honest signers) and how much one
-payment may carry. Signers that take turns pack as many payments as their budgets hold.
+A way to sign lists the budgets that each of its payments uses (those of its honest signers) and the range of
+one payment's amount. The goal is the largest total that the budgets allow.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from math import comb
 from policy.exposure.simplex import Row, maximise
 
 MAX_BRANCHES = 40
-"""How many cases the search for whole payments looks at before it settles for an upper bound."""
+"""The number of branch-and-bound nodes explored before settling for an upper bound."""
 
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way to sign: the names of the budgets it uses, and the least and the most of one payment."""
+    """One way to sign: the names of the budgets it uses, and the minimum and maximum amount of one payment."""
 
     budgets: frozenset[str]
     low: int
@@ -29,21 +29,21 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """So many payments by one way, of so much together."""
+    """A number of payments by one way, totalling `sats`."""
 
     way: Way
     payments: int
     sats: int
 
     def amounts(self) -> tuple[int, ...]:
-        """The payments one by one, as even as they can be."""
+        """Return the individual amounts, split as evenly as possible."""
         each, rest = divmod(self.sats, self.payments)
-        return tuple(each + (place < rest) for place in range(self.payments))
+        return tuple(each + (index < rest) for index in range(self.payments))
 
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """The most that can leave, and one way to make it so. `exact`: the plan reaches it; else it is an upper bound."""
+    """The maximum total and a plan for it. If `exact` is False, the plan falls short and `sats` is an upper bound."""
 
     sats: int
     exact: bool
@@ -51,19 +51,21 @@ class Packed:
 
 
 def rotate(capacities: Sequence[int], needed: int) -> tuple[int, tuple[tuple[frozenset[int], int], ...]]:
-    """The most that leaves when each satoshi takes any `needed` of these signers, and who signs how much of it.
+    """Return the most that can be spent if any `needed` signers suffice, and the amount that each quorum signs.
 
-    It is the largest T with sum(min(c_i, T)) >= needed * T. No signer is in more than c_i of the T satoshis, nor
-    twice in one, so it carries at most min(c_i, T), and `needed * T` must be carried: more is impossible. And T is
-    reached (McNaughton's wrap-around rule): lay the satoshis on a circle of length T and give each signer in turn
-    the next min(c_i, T) places, until the circle is covered `needed` times. No arc is longer than the circle, so no
-    signer covers a place twice, and each place is covered by `needed` different signers. Every satoshi between two
-    neighbouring ends of arcs has the same signers: at most len(capacities) payments do it.
+    The maximum is the largest T with sum(min(c_i, T)) >= needed * T. Signer i signs at most min(c_i, T) of the
+    T satoshis, and each satoshi needs `needed` signatures, so more is impossible.
 
-    With n-f honest signers of capacity floor(G * (t-f) / (n-f)) each and t-f needed, T <= G (docs/design/policy.md).
+    McNaughton's wrap-around rule reaches T. Lay the satoshis on a circle of length T and give each signer in
+    turn the next min(c_i, T) of them, until the circle is covered `needed` times. No arc is longer than the
+    circle, so each satoshi gets `needed` different signers. Satoshis between neighbouring arc ends have the
+    same signers, so len(capacities) payments suffice.
+
+    With n-f honest signers of capacity floor(G * (t-f) / (n-f)) each and t-f needed, T <= G
+    (docs/design/policy.md).
     """
     if needed <= 0:
-        raise ValueError("somebody must sign")
+        raise ValueError("at least one signer is needed")
     low, high = 0, sum(capacities) // needed
     while low < high:
         middle = (low + high + 1) // 2
@@ -82,23 +84,24 @@ def _arcs(capacities: Sequence[int], needed: int, total: int) -> tuple[tuple[fro
         arcs.append((signer, at, at + length))
         at += length
     cuts = sorted({0, total, *(edge % total for _, *ends in arcs for edge in ends)})
-    found: dict[frozenset[int], int] = {}
+    amounts: dict[frozenset[int], int] = {}
     for left, right in pairwise(cuts):
-        who = frozenset(
+        signers = frozenset(
             signer
             for signer, begin, end in arcs
             for lap in range(needed)
             if begin <= left + lap * total < end
         )
-        found[who] = found.get(who, 0) + right - left
-    return tuple(found.items())
+        amounts[signers] = amounts.get(signers, 0) + right - left
+    return tuple(amounts.items())
 
 
 def pack(ways: Iterable[Way], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """The most that can leave by these ways, within budgets of satoshis and of payments; None when nothing bounds it.
+    """Return the most that `ways` can spend within the amount and count budgets, or None if it is unbounded.
 
-    The linear relaxation (parts of payments allowed) is an upper bound. Where a plan of whole payments reaches it,
-    it is exact; else the number of payments of each way is branched on, up to a limit.
+    The linear relaxation, which allows fractional payments, gives an upper bound. The result is exact if a plan
+    of whole payments reaches it. Otherwise a limited branch-and-bound search runs on each way's number of
+    payments.
     """
     usable = [way for way in ways if _usable(way, sums, counts)]
     if any(not way.budgets & (sums.keys() | counts.keys()) for way in usable):
@@ -108,12 +111,12 @@ def pack(ways: Iterable[Way], sums: Mapping[str, int], counts: Mapping[str, int]
 
 
 def _usable(way: Way, sums: Mapping[str, int], counts: Mapping[str, int]) -> bool:
-    room = min((sums[name] for name in way.budgets if name in sums), default=way.high)
-    return way.low <= min(way.high, room) and all(counts.get(name, 1) > 0 for name in way.budgets)
+    available = min((sums[name] for name in way.budgets if name in sums), default=way.high)
+    return way.low <= min(way.high, available) and all(counts.get(name, 1) > 0 for name in way.budgets)
 
 
 def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
-    """Without the ways that another one can stand in for, using no more budgets."""
+    """Drop each way that another dominates, by covering its amounts with a subset of its budgets."""
     kept: list[Way] = []
     for way in sorted(set(ways), key=lambda way: (len(way.budgets), way.low, -way.high, sorted(way.budgets))):
         if not any(
@@ -124,7 +127,7 @@ def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
 
 
 def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """The answer by `rotate`, where any so many of the same budgets do, alike, and no number of payments counts."""
+    """Solve with `rotate` if the ways are all k-subsets of some amount budgets, with one amount range. Else None."""
     names = sorted(frozenset().union(*(way.budgets for way in ways)))
     needed = {len(way.budgets) for way in ways}
     alike = len(needed) == len({(way.low, way.high) for way in ways}) == 1
@@ -135,8 +138,8 @@ def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[st
         return None
     total, arcs = rotate([sums[name] for name in names], size)
     plan = []
-    for who, amount in arcs:
-        way = Way(frozenset(names[signer] for signer in who), ways[0].low, ways[0].high)
+    for signers, amount in arcs:
+        way = Way(frozenset(names[signer] for signer in signers), ways[0].low, ways[0].high)
         payments = -(-amount // way.high)
         if amount < way.low * payments:
             return None
@@ -146,7 +149,7 @@ def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[st
 
 @dataclass(frozen=True, slots=True)
 class _Problem:
-    """Payments z_k of way k carry low_k * z_k + w_k, with 0 <= w_k <= (high_k - low_k) * z_k."""
+    """The integer program: z_k payments by way k carry low_k * z_k + w_k, with 0 <= w_k <= (high_k - low_k) * z_k."""
 
     ways: tuple[Way, ...]
     sums: Mapping[str, int]
@@ -157,7 +160,7 @@ class _Problem:
         best = self._sats(plan)
         if best == bound:
             return Packed(best, True, plan)
-        # Where the relaxation is not reached, whole numbers of payments are searched for.
+        # Rounding did not reach the relaxation's bound, so branch on the numbers of payments.
         open_: list[tuple[tuple[int, ...], tuple[int | None, ...]]] = [
             ((0,) * len(self.ways), (None,) * len(self.ways))
         ]
@@ -165,20 +168,20 @@ class _Problem:
         while open_ and branches < MAX_BRANCHES:
             least, most = open_.pop()
             branches += 1
-            found = self._branch(least, most)
-            if found is None or found[0] <= best:
+            relaxed = self._branch(least, most)
+            if relaxed is None or relaxed[0] <= best:
                 continue
-            value, times, extra = found
-            odd = next((k for k, z in enumerate(times) if z.denominator != 1), None)
+            value, times, extra = relaxed
+            fractional = next((k for k, z in enumerate(times) if z.denominator != 1), None)
             candidate = self._whole(times, extra)
             if self._sats(candidate) > best:
                 best, plan = self._sats(candidate), candidate
-            if odd is None:
+            if fractional is None:
                 upper = max(upper, value)
                 continue
-            whole = int(times[odd])
-            open_.append((least, (*most[:odd], whole, *most[odd + 1 :])))
-            open_.append(((*least[:odd], whole + 1, *least[odd + 1 :]), most))
+            whole = int(times[fractional])
+            open_.append((least, (*most[:fractional], whole, *most[fractional + 1 :])))
+            open_.append(((*least[:fractional], whole + 1, *least[fractional + 1 :]), most))
         upper = bound if open_ else max(upper, best)
         return Packed(upper, upper == best, plan)
 
@@ -205,7 +208,7 @@ class _Problem:
     def _branch(
         self, least: tuple[int, ...], most: tuple[int | None, ...]
     ) -> tuple[int, tuple[Fraction, ...], tuple[Fraction, ...]] | None:
-        """The relaxation with bounds on the numbers of payments; None where they cannot be kept."""
+        """Solve the relaxation with bounds on each way's number of payments. Return None if that is infeasible."""
         size, rows = len(self.ways), []
         zero = (Fraction(0),) * size
         for budgets, by_sum in ((self.sums, True), (self.counts, False)):
@@ -217,7 +220,7 @@ class _Problem:
                     return None
                 rows.append(Row((*cost, *(use if by_sum else zero)), Fraction(left)))
         for k, way in enumerate(self.ways):
-            unit = tuple(Fraction(place == k) for place in range(size))
+            unit = tuple(Fraction(index == k) for index in range(size))
             span = way.high - way.low
             rows.append(Row((*(-u * span for u in unit), *unit), Fraction(span * least[k])))
             limit = most[k]
@@ -226,13 +229,13 @@ class _Problem:
                     return None
                 rows.append(Row((*unit, *zero), Fraction(limit - least[k])))
         goal = (*(Fraction(way.low) for way in self.ways), *(Fraction(1),) * size)
-        value, found = maximise(goal, rows)
+        value, solution = maximise(goal, rows)
         fixed = sum(way.low * z for way, z in zip(self.ways, least, strict=True))
-        times = tuple(z + more for z, more in zip(least, found[:size], strict=True))
-        return int(value + fixed), times, tuple(found[size:])
+        times = tuple(z + more for z, more in zip(least, solution[:size], strict=True))
+        return int(value + fixed), times, tuple(solution[size:])
 
     def _whole(self, times: tuple[Fraction, ...], extra: tuple[Fraction, ...]) -> tuple[Part, ...]:
-        """A plan of whole payments and satoshis near a fractional one: rounded down, then filled up in order."""
+        """Turn a fractional solution into a plan of whole payments, by rounding down and then filling up greedily."""
         sums, counts = dict(self.sums), dict(self.counts)
         plan: dict[int, list[int]] = {}
         wanted = [
@@ -241,22 +244,24 @@ class _Problem:
         for top_up in (False, True):
             for k, way in enumerate(self.ways):
                 payments, sats = plan.setdefault(k, [0, 0])
-                room = min((sums[name] for name in way.budgets if name in sums), default=way.high * 10**6)
-                spare = min((counts[name] for name in way.budgets if name in counts), default=room)
+                available = min(
+                    (sums[name] for name in way.budgets if name in sums), default=way.high * 10**6
+                )
+                spare = min((counts[name] for name in way.budgets if name in counts), default=available)
                 if not top_up:
-                    room, spare = min(room, wanted[k][1]), min(spare, wanted[k][0])
-                more = min(spare, max(0, -(-(sats + room) // way.high) - payments))
-                room = min(room, way.high * (payments + more) - sats)
-                if sats + room < way.low * (payments + more):
-                    # The last payment would be too small: leave it out.
-                    more = (sats + room) // way.low - payments if way.low else more
-                    room = min(room, max(0, way.high * (payments + more) - sats))
-                if more < 0 or room <= 0:
+                    available, spare = min(available, wanted[k][1]), min(spare, wanted[k][0])
+                more = min(spare, max(0, -(-(sats + available) // way.high) - payments))
+                available = min(available, way.high * (payments + more) - sats)
+                if sats + available < way.low * (payments + more):
+                    # Drop the last payment, which would be too small.
+                    more = (sats + available) // way.low - payments if way.low else more
+                    available = min(available, max(0, way.high * (payments + more) - sats))
+                if more < 0 or available <= 0:
                     continue
-                plan[k] = [payments + more, sats + room]
+                plan[k] = [payments + more, sats + available]
                 for name in way.budgets:
                     if name in sums:
-                        sums[name] -= room
+                        sums[name] -= available
                     if name in counts:
                         counts[name] -= more
         return tuple(Part(self.ways[k], z, sats) for k, (z, sats) in plan.items() if z)

@@ -1,9 +1,9 @@
-"""Budgets that only some tiers look at: in which order they are used up matters.
+"""Handles per-tier budgets, for which the order of spending matters.
 
-A tier's own window counts all that its node signed, but only its own spends are held back by it. So the order counts:
-the spends of a tier with a small budget come first, and others may go on after it is full. The order in which tiers
-are used for the last time cuts the theft into phases; given an order, each budget bounds all that its node signs up
-to the end of its phase, which is packing again. Every order that could be best is tried.
+A tier's window counts everything that its node signed, but limits only that tier's spends. A thief therefore
+uses a tier with a small budget first and continues with other tiers once it is full. The order in which tiers
+are last used divides the theft into phases. For a given order, each budget bounds all that its node signs up to
+the end of its phase, which is again a packing problem. Every order that could be optimal is tried.
 """
 
 from __future__ import annotations
@@ -16,14 +16,15 @@ from policy.exposure.packing import Packed, Part, Way, pack
 
 MAX_ORDERED = 6
 MAX_ORDERS = 100
-"""Beyond these, orders are not tried one by one, and the result is an upper bound."""
+"""Above these numbers of budgets or orders, the orders are not enumerated and the result is an upper bound."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """One limit within the horizon: its name, what it holds, how often it fills up anew, and whose spends count.
+    """One limit over the horizon: its capacity, how many `times` it can be used in full, and its scope.
 
-    `scope` is the same for budgets that count the same spends. One `of_tier` holds back only the spends of its tier.
+    Budgets with the same `scope` count the same spends. If `of_tier`, the budget limits only the spends of its
+    tier.
     """
 
     name: str
@@ -34,7 +35,7 @@ class Budget:
     of_tier: bool = False
 
     def within(self, other: Budget) -> bool:
-        """Whether it is full no later than the other, which counts the same spends."""
+        """Return True if this budget counts the same spends as `other` and fills up no later."""
         return self.scope == other.scope and all(
             theirs is None or (mine is not None and mine <= theirs)
             for mine, theirs in ((self.sum_sats, other.sum_sats), (self.count, other.count))
@@ -42,30 +43,30 @@ class Budget:
 
 
 def in_phases(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
-    """The most that can leave, over every order of phases; None when nothing bounds it."""
+    """Return the most that can be spent over all orders of phases, or None if it is unbounded."""
     total, exact, plan = 0, True, list[Part]()
-    for group in _apart(ways):
-        found = _one(group, {name: budgets[name] for way in group for name in way.budgets})
-        if found is None:
+    for group in _independent_groups(ways):
+        packed = _solve_group(group, {name: budgets[name] for way in group for name in way.budgets})
+        if packed is None:
             return None
-        total, exact = total + found.sats, exact and found.exact
-        plan += found.plan
+        total, exact = total + packed.sats, exact and packed.exact
+        plan += packed.plan
     return Packed(total, exact, tuple(plan))
 
 
-def _apart(ways: tuple[Way, ...]) -> list[tuple[Way, ...]]:
-    """Groups of ways that share no budget."""
+def _independent_groups(ways: tuple[Way, ...]) -> list[tuple[Way, ...]]:
+    """Partition `ways` into groups that share no budget."""
     groups: list[tuple[set[str], list[Way]]] = []
     for way in ways:
         touching = [group for group in groups if group[0] & way.budgets]
         groups = [group for group in groups if not group[0] & way.budgets]
         names = set(way.budgets).union(*(group[0] for group in touching))
         groups.append((names, [*(w for group in touching for w in group[1]), way]))
-    return [tuple(found) for _, found in groups]
+    return [tuple(members) for _, members in groups]
 
 
-def _one(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
-    # A budget that all use whose spends it counts holds all of them back, whatever the order.
+def _solve_group(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
+    # Order is irrelevant for a budget that limits every spend that it counts.
     ordered = [
         budget
         for budget in budgets.values()
@@ -77,30 +78,30 @@ def _one(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
         return pack(ways, *_limits(budgets.values()))
     orders = list(_orders(ordered))
     if not orders:
-        found = _packed(ways, budgets, {way: frozenset(_nested(way, budgets, ordered)) for way in ways})
-        return None if found is None else Packed(found.sats, False, found.plan)
+        packed = _packed(ways, budgets, {way: frozenset(_nested(way, budgets, ordered)) for way in ways})
+        return None if packed is None else Packed(packed.sats, False, packed.plan)
     best: Packed | None = Packed(0, True, ())
     bound = 0
     for order in orders:
-        found = _in_order(ways, budgets, order)
-        if found is None:
+        packed = _in_order(ways, budgets, order)
+        if packed is None:
             return None
-        bound = max(bound, found.sats)
-        if best is None or found.sats > best.sats or (found.sats == best.sats and found.exact):
-            best = found
+        bound = max(bound, packed.sats)
+        if best is None or packed.sats > best.sats or (packed.sats == best.sats and packed.exact):
+            best = packed
     return best
 
 
 def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
-    """The orders that could be best: of two budgets the one that is full no later never comes later."""
+    """Yield the orders that could be optimal, in which a smaller budget never follows a larger one of its scope."""
     if len(ordered) > MAX_ORDERED:
         return
     kept = []
     for order in permutations(ordered):
         if not any(
             later.within(earlier) and not earlier.within(later)
-            for place, earlier in enumerate(order)
-            for later in order[place + 1 :]
+            for index, earlier in enumerate(order)
+            for later in order[index + 1 :]
         ):
             kept.append(order)
     if len(kept) <= MAX_ORDERS:
@@ -110,7 +111,7 @@ def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
 def _in_order(
     ways: tuple[Way, ...], budgets: Mapping[str, Budget], order: tuple[Budget, ...]
 ) -> Packed | None:
-    """Each way once for each phase in which all of its tiers may still be used."""
+    """Solve for one order, with a copy of each way for every phase in which all its tiers are still usable."""
     copies: dict[Way, tuple[int, Way]] = {}
     for phase in range(len(order) + 1):
         over = {budget.name for budget in order[:phase]}
@@ -124,12 +125,12 @@ def _in_order(
                 frozenset(name for name in way.budgets if name not in {b.name for b in order}) | cumulative
             )
             copies.setdefault(Way(names, way.low, way.high), (phase, way))
-    found = pack(copies, *_limits(budgets.values()))
-    if found is None:
+    packed = pack(copies, *_limits(budgets.values()))
+    if packed is None:
         return None
-    parts = sorted(((copies[part.way], part) for part in found.plan), key=lambda pair: pair[0][0])
+    parts = sorted(((copies[part.way], part) for part in packed.plan), key=lambda pair: pair[0][0])
     return Packed(
-        found.sats, found.exact, tuple(Part(way, part.payments, part.sats) for (_, way), part in parts)
+        packed.sats, packed.exact, tuple(Part(way, part.payments, part.sats) for (_, way), part in parts)
     )
 
 
@@ -138,7 +139,7 @@ def _scopes(way: Way, budgets: Mapping[str, Budget]) -> set[str]:
 
 
 def _nested(way: Way, budgets: Mapping[str, Budget], ordered: list[Budget]) -> Iterator[str]:
-    """Whatever the order: up to the last spend of any tier with a budget no larger, the larger bounds them all."""
+    """Yield the budgets that bound `way` in any order: its own, and the larger tier budgets of the same scopes."""
     for name in way.budgets:
         mine = budgets[name]
         yield name
@@ -150,11 +151,11 @@ def _packed(
     ways: tuple[Way, ...], budgets: Mapping[str, Budget], names: Mapping[Way, frozenset[str]]
 ) -> Packed | None:
     copies = {Way(names[way], way.low, way.high): way for way in ways}
-    found = pack(copies, *_limits(budgets.values()))
-    if found is None:
+    packed = pack(copies, *_limits(budgets.values()))
+    if packed is None:
         return None
-    plan = tuple(Part(copies[part.way], part.payments, part.sats) for part in found.plan)
-    return Packed(found.sats, found.exact, plan)
+    plan = tuple(Part(copies[part.way], part.payments, part.sats) for part in packed.plan)
+    return Packed(packed.sats, packed.exact, plan)
 
 
 def _limits(budgets: Iterable[Budget]) -> tuple[dict[str, int], dict[str, int]]:

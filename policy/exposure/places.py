@@ -1,4 +1,4 @@
-"""Places to pay to, told apart by what profiles say of them: one stands for all that no rule can tell apart."""
+"""Destination classes ("places"). One sample script represents all destinations that no rule distinguishes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from taproot import SpendOutput, WalletPath
 from taproot.spend import node_of
 
 MAX_PLACES = 24
-"""How many kinds of place are looked at; of more, the survey says so."""
+"""The maximum number of destination classes examined. The survey reports when there are more."""
 
 _NOBODY = bytes.fromhex("5b1f0c0e") * 8
 _STRANGERS = {
@@ -29,9 +29,9 @@ _OWN_SCRIPT = b"\x51\x20" + bytes.fromhex("0a7e55e7") * 8
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A kind of place: how it is called, one script that stands for it, and how many there are (None: any number).
+    """A class of destinations: its name, a sample script, and its number of scripts (None if unlimited).
 
-    `own` is the wallet itself. A place that is `listed` stands in a list of some profile, or is named by a rule.
+    `own` marks the wallet itself. `listed` is True if a list or rule of some profile names the class.
     """
 
     name: str
@@ -41,7 +41,7 @@ class Place:
     listed: bool = False
 
     def output(self, index: int, amount_sats: int) -> SpendOutput:
-        """An output that pays there."""
+        """Return an output that pays this class's sample script."""
         if node_of(self.script):
             return made_up_lockup(index, amount_sats, self.script, CaseSwap())
         kind = script_type(self.script)
@@ -51,12 +51,12 @@ class Place:
 
     @property
     def least_sats(self) -> int:
-        """The smallest payment there that is not dust."""
+        """The smallest payment to this class that is not dust."""
         return max(1, dust_limit(self.output(0, 0)))
 
 
 def script_type(script: bytes) -> str:
-    """The kind of an output script, by the pattern of its bytes."""
+    """Classify an output script by its byte pattern."""
     for kind, example in _STRANGERS.items():
         head, tail = _frame(kind)
         if len(script) == len(example) and script.startswith(head) and script.endswith(tail):
@@ -78,15 +78,15 @@ def _frame(kind: str) -> tuple[bytes, bytes]:
 
 
 def layers(profile: Profile) -> Iterator[Profile]:
-    """A profile and those below it."""
-    found: Profile | None = profile
-    while found is not None:
-        yield found
-        found = found.base
+    """Yield a profile and then each of its bases."""
+    layer: Profile | None = profile
+    while layer is not None:
+        yield layer
+        layer = layer.base
 
 
 def clauses_of(profile: Profile, *, below: bool = True) -> Iterator[Clause]:
-    """Every condition of a profile, and of those below it unless they are left out."""
+    """Yield every condition of a profile, including those of its bases if `below` is True."""
     for layer in layers(profile) if below else (profile,):
         for tier in layer.tiers:
             yield from (*tier.clauses, *tier.unless, *tier.limits)
@@ -95,7 +95,7 @@ def clauses_of(profile: Profile, *, below: bool = True) -> Iterator[Clause]:
 
 
 def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
-    """The kinds of place that these profiles tell apart, a stranger first, and how many were left out."""
+    """Return the destination classes that the profiles distinguish, unlisted ones first, and the number omitted."""
     every = tuple(profiles)
     sets: list[tuple[str, Destinations]] = []
     by_kind = False
@@ -107,15 +107,15 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
             if isinstance(clause.value, Destinations):
                 sets.append(("", clause.value))
     groups: dict[tuple[object, ...], list[bytes]] = {}
-    for script in sorted(frozenset().union(*(found.scripts for _, found in sets))):
+    for script in sorted(frozenset().union(*(destinations.scripts for _, destinations in sets))):
         kind = script_type(script)
-        seen = (
+        signature = (
             script == INVOICES,
             bool(node_of(script)),
             kind if by_kind else kind in {"nulldata", "nonstandard"},
             *(script in d.scripts for _, d in sets),
         )
-        groups.setdefault(seen, []).append(script)
+        groups.setdefault(signature, []).append(script)
     known = {script for scripts in groups.values() for script in scripts}
     strangers = [
         Place("a stranger" if kind == "p2tr" else f"a stranger ({kind})", _unlike(script, known), None)
@@ -131,10 +131,12 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
 def _named(
     groups: dict[tuple[object, ...], list[bytes]], sets: list[tuple[str, Destinations]]
 ) -> list[Place]:
-    """A place for each group, called by the lists that hold it; groups of the same name are numbered."""
+    """Return a class for each group, named after the lists that contain it. Duplicate names are numbered."""
     places, times = [], dict[str, int]()
     for scripts in groups.values():
-        names = dict.fromkeys(name for name, found in sets if name and scripts[0] in found.scripts)
+        names = dict.fromkeys(
+            name for name, destinations in sets if name and scripts[0] in destinations.scripts
+        )
         if scripts == [INVOICES]:
             places.append(Place("any invoice", SOME_NODE, None, listed=True))
             continue
@@ -147,7 +149,7 @@ def _named(
 
 
 def _unlike(script: bytes, known: set[bytes]) -> bytes:
-    """A script of the same kind that nobody names."""
+    """Return a script of the same type as `script` that is not in `known`."""
     tail = len(script) - 3
     while script in known:
         script = script[:tail] + bytes([(script[tail] + 1) % 256]) + script[tail + 1 :]

@@ -1,4 +1,4 @@
-"""A theft that is only thought: a plan of payments carried out against the real judge and real books."""
+"""Simulates a theft by replaying a plan of payments against the real judge and real books."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from taproot import OutPoint
 
 MAX_PAYMENTS = 400
 MAX_STEPS = 1_000
-"""Larger plans are not tried."""
+"""The limits on payments and time steps. Larger plans are not replayed."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Payment:
-    """One payment of the plan; `number` makes its coin and its id."""
+    """One payment of the plan. Its coin and spend id are derived from `number`."""
 
     number: int
     place: Place
@@ -36,7 +36,7 @@ class _Payment:
 
 
 class Rehearsal:
-    """Honest nodes with fresh books, and a thief who has the others."""
+    """A simulated theft, in which the honest nodes start with empty books and the thief controls the `stolen` nodes."""
 
     def __init__(self, members: Mapping[str, Member], wallet: WalletFacts, stolen: Quorum) -> None:
         self._members, self._wallet, self._stolen = members, wallet, stolen
@@ -45,20 +45,22 @@ class Rehearsal:
         self._planned: list[_Payment] = []
 
     def plan(self, place: Place, now: Circumstance, signers: Quorum, amounts: tuple[int, ...]) -> None:
-        """Add payments, to be tried after those before."""
+        """Append one payment for each of `amounts` to the plan."""
         for sats in amounts[: MAX_PAYMENTS + 1]:
             self._planned.append(_Payment(len(self._planned) + 1, place, now, signers, sats))
 
     def reaches(self, sats: int, length_ms: int) -> bool:
-        """Whether all of it is signed within a window of this length; what is refused is tried again later."""
+        """Return True if the plan totals `sats` and is fully signed within `length_ms`. Refused payments are
+        retried.
+        """
         if len(self._planned) > MAX_PAYMENTS or sum(payment.sats for payment in self._planned) != sats:
             return False
-        # Payments that need no special hour go along with those that do.
+        # Try each planned time for all payments, since some need a particular hour and the others do not care.
         moments = dict.fromkeys(payment.now.now_ms for payment in self._planned)
         return any(self._from(moment, length_ms) for moment in moments)
 
     def _from(self, moment_ms: int, length_ms: int) -> bool:
-        """Whether all of it is signed, beginning at this moment."""
+        """Return True if every payment gets signed when the theft starts at `moment_ms`."""
         self._books = {role: Book() for role in self._members}
         step_ms = self._step_ms(length_ms)
         waiting = [replace(payment, now=replace(payment.now, now_ms=moment_ms)) for payment in self._planned]
@@ -69,7 +71,7 @@ class Rehearsal:
         return False
 
     def _step_ms(self, length_ms: int) -> int:
-        """The shortest rolling window that any node looks at: no sooner is there room again."""
+        """Return the retry interval: the shortest rolling window of any node, since no budget frees up sooner."""
         windows = [
             rule.window
             for member in self._members.values()
@@ -83,29 +85,29 @@ class Rehearsal:
         quorum = payment.signers | self._stolen
         for role in payment.signers:
             for facts in self._facts(role, payment, later_ms):
-                said = judge(self._members[role].profile, facts)
-                if said.outcome is Outcome.APPROVE and said.booking is not None:
+                judgement = judge(self._members[role].profile, facts)
+                if judgement.outcome is Outcome.APPROVE and judgement.booking is not None:
                     break
             else:
                 return False
-            if not satisfied(said.conditions, quorum, self._digests, self._stolen):
+            if not satisfied(judgement.conditions, quorum, self._digests, self._stolen):
                 return False
-            booked[role] = self._books[role].with_booking(said.booking)
+            booked[role] = self._books[role].with_booking(judgement.booking)
         self._books |= booked
         return True
 
     def _facts(self, role: str, payment: _Payment, later_ms: int) -> tuple[Facts, ...]:
-        """What a node knows of it: at once, and after each delay that its profile names."""
+        """Return a node's facts for a payment: without a delay, and after each delay in its profile."""
         member, now = self._members[role], replace(payment.now, now_ms=payment.now.now_ms + later_ms)
         plain = facts_for(member, payment.place, payment.sats, now, self._wallet, self._books[role])
         coin = plain.spend.inputs[0]
-        # Where a rule names a coin it must be that one; else each payment has its own.
+        # Use the coin that a rule names, if any. Otherwise give each payment its own coin.
         outpoint = OutPoint(payment.number.to_bytes(32, "big"), 0)
         named = payment.now.coin != Circumstance(0).coin
         coin = coin if named else structs.replace(coin, outpoint=outpoint)
         number = payment.number.to_bytes(32, "little")
         intent = None if plain.intent is None else replace(plain.intent, id=number, outpoint=coin.outpoint)
-        # A thief may hold any number of clients, except where a rule names the one that asks.
+        # A thief may control any number of clients, so use a new one unless a rule names the requester.
         client = f"client-{payment.number}" if payment.now.client == "client" else payment.now.client
         plain = structs.replace(plain, initiator=client)
         facts = structs.replace(

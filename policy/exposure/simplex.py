@@ -1,4 +1,4 @@
-"""The simplex method over exact fractions, for the few variables that a wallet's quorums give."""
+"""The simplex method over exact fractions, for the small problems that a wallet's quorums produce."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ from fractions import Fraction
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One constraint: the sum of `factors` times the variables is no more than `limit`, which is not negative."""
+    """One constraint: the dot product of `factors` and the variables is at most `limit`, which must not be negative."""
 
     factors: tuple[Fraction, ...]
     limit: Fraction
 
 
 def maximise(goal: Sequence[Fraction], rows: Sequence[Row]) -> tuple[Fraction, tuple[Fraction, ...]]:
-    """The largest value of `goal` over variables that are not negative, and where it is reached.
+    """Maximise `goal` over non-negative variables, and return the maximum and the variables' values.
 
-    Zero is always allowed, since no limit is negative, so there is no search for a start. Bland's rule: no cycle.
-    ValueError when nothing bounds it.
+    No limit is negative, so zero is a feasible start. Bland's rule prevents cycling. Raise ValueError if the
+    problem is unbounded.
     """
     size, height = len(goal), len(rows)
     table = [
-        [*row.factors, *(Fraction(place == line) for place in range(height)), row.limit]
+        [*row.factors, *(Fraction(column_index == line) for column_index in range(height)), row.limit]
         for line, row in enumerate(rows)
     ]
     costs = [*(-factor for factor in goal), *(Fraction(0),) * height, Fraction(0)]
@@ -38,15 +38,15 @@ def maximise(goal: Sequence[Fraction], rows: Sequence[Row]) -> tuple[Fraction, t
             if line[enters] > 0
         ]
         if not candidates:
-            raise ValueError("nothing bounds it")
+            raise ValueError("the problem is unbounded")
         leaves = min(candidates)[2]
         _pivot(table, costs, leaves, enters)
         basis[leaves] = enters
-    found = [Fraction(0)] * size
+    solution = [Fraction(0)] * size
     for number, variable in enumerate(basis):
         if variable < size:
-            found[variable] = table[number][-1]
-    return costs[-1], tuple(found)
+            solution[variable] = table[number][-1]
+    return costs[-1], tuple(solution)
 
 
 def _pivot(table: list[list[Fraction]], costs: list[Fraction], leaves: int, enters: int) -> None:

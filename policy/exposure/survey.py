@@ -1,8 +1,8 @@
-"""Who can sign what: the profiles of one wallet together, and what is lost when nodes are.
+"""Surveys all profiles of one wallet: who can sign what, and the effect of lost or stolen nodes.
 
-Every amount at which some profile changes its mind is a threshold; between two of them the real judge is asked once
-for each kind of place, and what it says holds for the whole band. Quorums are then tried one by one, so there is a
-limit on how many nodes there may be.
+Every amount at which some profile's answer changes is a threshold. The real judge is probed once per
+destination class between each two thresholds, and its answer holds for that whole band. Quorums are then
+enumerated, which limits the number of nodes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS
 
 MAX_NODES = 7
-"""Of more nodes there are too many quorums to try."""
+"""The maximum number of nodes. More have too many quorums to enumerate."""
 
 Role = str
 _NEEDS = frozenset(
@@ -39,10 +39,11 @@ _PATIENT = frozenset({ALONE, Need(wait=True)})
 
 @dataclass(frozen=True, slots=True)
 class Band:
-    """Payments to one kind of place of more than `above` sats, up to `up_to` (None: any more).
+    """Who can sign payments to one destination class of more than `above` and up to `up_to` sats (None: no
+    limit).
 
-    `answers` is the mildest that each node says; the quorums are the smallest that sign it by themselves, after a
-    delay at most, and with every yes that is asked for.
+    `answers` has each node's most permissive answer. `alone`, `waiting` and `asked` are the minimal quorums
+    that sign automatically, after at most a delay, and with every requested approval.
     """
 
     place: Place
@@ -56,9 +57,9 @@ class Band:
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """What the nodes that are left can sign, with every yes, when these are lost.
+    """What the remaining nodes can sign, with every approval, after the nodes in `lost` are lost.
 
-    For each kind of place the largest single payment: 0 is none at all, None is the whole wallet.
+    `places` has the largest single payment to each destination class: 0 for none, None for the whole balance.
     """
 
     lost: tuple[Role, ...]
@@ -67,10 +68,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Rescue:
-    """Whether the whole balance can leave in one payment: where to with all nodes, and where to after any loss.
+    """Where the whole balance can go in one payment: with all nodes (`places`), and after any loss (`always`).
 
-    To the wallet itself is no rescue: it would still need the same nodes. `gap` says what is missing; empty if
-    nothing is.
+    The wallet itself does not count, since its coins would still need the same nodes. `gap` describes what is
+    missing, or is "".
     """
 
     places: tuple[str, ...]
@@ -80,7 +81,7 @@ class Rescue:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What a set of profiles comes to. `notes` says where this survey had to be coarse."""
+    """The result of surveying a wallet's profiles. `notes` lists where the analysis was truncated."""
 
     t: int
     roles: tuple[Role, ...]
@@ -91,9 +92,11 @@ class Survey:
     notes: tuple[str, ...]
 
     def worst(self, window: str = "24h", place: str = "") -> Loss | None:
-        """The largest loss of a window; None where no node can be stolen without all being lost."""
-        found = [loss for loss in self.losses if str(loss.window) == window and loss.place == place]
-        return max(found, key=lambda loss: MAX_MONEY_SATS if loss.sats is None else loss.sats, default=None)
+        """Return the largest loss for a window and destination class, or None if no such loss was computed."""
+        matching = [loss for loss in self.losses if str(loss.window) == window and loss.place == place]
+        return max(
+            matching, key=lambda loss: MAX_MONEY_SATS if loss.sats is None else loss.sats, default=None
+        )
 
 
 def survey(
@@ -103,9 +106,10 @@ def survey(
     now_ms: int,
     stolen: Sequence[Iterable[Role]] | None = None,
 ) -> Survey:
-    """What these profiles, one per node, come to together; `stolen` defaults to each single node, or f of them.
+    """Survey a wallet's profiles, one per node. By default, `stolen` is each single node and each set of f
+    nodes.
 
-    ValueError, saying why, for what makes no wallet, too many nodes, or too many stolen.
+    Raise ValueError if the profiles do not form a wallet, or if there are too many nodes or stolen nodes.
     """
     _check(profiles, threshold)
     roles, every = tuple(profiles), tuple(profiles.values())
@@ -114,8 +118,8 @@ def survey(
     places, left_out = places_of(every)
     nows, cut = circumstances_of(every, now_ms)
     digests = {member.role: member.digest for member in members}
-    found = _bands(list(cells(members, wallet, places, nows)), wallet, digests)
-    kept = tuple(_kept(lost, found, roles) for lost in combinations(roles, len(roles) - threshold))
+    bands = _bands(list(cells(members, wallet, places, nows)), wallet, digests)
+    kept = tuple(_kept(lost, bands, roles) for lost in combinations(roles, len(roles) - threshold))
     thefts = Thefts(members, wallet, places, nows)
     taken = _stolen(stolen, every, wallet)
     losses = tuple(
@@ -124,22 +128,24 @@ def survey(
         for window in windows_of(every)
         for place in ("a stranger", "")
     )
-    notes = [f"{left_out} more kinds of place were left out"] if left_out else []
-    notes += ["there are more circumstances (days, hours, clients, coins) than were looked at"] if cut else []
-    notes += [] if thefts.complete else ["too many rules look at what was spent; some cases were left out"]
-    return Survey(threshold, roles, found, kept, _rescue(found, kept), losses, tuple(notes))
+    notes = [f"{left_out} more classes of destination were not checked"] if left_out else []
+    notes += ["some combinations of days, hours, clients and coins were not checked"] if cut else []
+    notes += (
+        [] if thefts.complete else ["too many rules depend on earlier spends; some cases were not checked"]
+    )
+    return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes))
 
 
 def _check(profiles: Mapping[Role, Profile], threshold: int) -> None:
     if not 1 <= threshold <= len(profiles):
         raise ValueError(
-            f"a threshold of {threshold} needs as many profiles, one per node; here are {len(profiles)}"
+            f"a threshold of {threshold} needs that many profiles, one per node; got {len(profiles)}"
         )
     if len(profiles) > MAX_NODES:
-        raise ValueError(f"{len(profiles)} nodes have too many quorums to try; the most is {MAX_NODES}")
+        raise ValueError(f"{len(profiles)} nodes have too many quorums to check; the maximum is {MAX_NODES}")
     networks = {profile.network.value for profile in profiles.values()}
     if len(networks) > 1:
-        raise ValueError(f"profiles of one wallet are for one network, not {' and '.join(sorted(networks))}")
+        raise ValueError(f"a wallet's profiles must be for one network, not {' and '.join(sorted(networks))}")
 
 
 def _stolen(
@@ -148,12 +154,14 @@ def _stolen(
     if named is not None:
         groups = tuple(frozenset(group) for group in named)
         for group in groups:
-            strangers = sorted(group - set(wallet.roles))
-            if strangers:
-                raise ValueError(f"no node has the role {strangers[0]}; there are {', '.join(wallet.roles)}")
+            unknown = sorted(group - set(wallet.roles))
+            if unknown:
+                raise ValueError(
+                    f"no node has the role {unknown[0]}; the roles are {', '.join(wallet.roles)}"
+                )
             if len(group) >= wallet.t:
                 raise ValueError(
-                    f"{len(group)} stolen nodes can sign anything: {wallet.t} are enough for that"
+                    f"{len(group)} stolen nodes can sign anything, since the threshold is {wallet.t}"
                 )
         return groups
     assumed = max(evil_nodes(profile, wallet) for profile in profiles)
@@ -164,11 +172,11 @@ def _stolen(
 # Bands.
 
 
-def _bands(found: list[Cell], wallet: WalletFacts, digests: Mapping[Role, bytes]) -> tuple[Band, ...]:
-    places = dict.fromkeys(cell.place for cell in found)
+def _bands(all_cells: list[Cell], wallet: WalletFacts, digests: Mapping[Role, bytes]) -> tuple[Band, ...]:
+    places = dict.fromkeys(cell.place for cell in all_cells)
     bands: list[Band] = []
     for place in places:
-        mine = [cell for cell in found if cell.place == place]
+        mine = [cell for cell in all_cells if cell.place == place]
         cuts = sorted({cell.above for cell in mine} | {cell.up_to for cell in mine})
         for above, up_to in pairwise(cuts):
             here = [cell for cell in mine if cell.above <= above and up_to <= cell.up_to]
@@ -207,7 +215,7 @@ def _alike(a: Band, b: Band) -> bool:
     return same and said(a) == said(b)
 
 
-# Losing nodes.
+# Lost nodes.
 
 
 def _kept(lost: tuple[Role, ...], bands: tuple[Band, ...], roles: tuple[Role, ...]) -> Kept:
@@ -221,14 +229,20 @@ def _kept(lost: tuple[Role, ...], bands: tuple[Band, ...], roles: tuple[Role, ..
 
 
 def _rescue(bands: tuple[Band, ...], kept: tuple[Kept, ...]) -> Rescue:
-    """Where the top band, the whole balance, can be signed to."""
+    """Find the destinations to which the whole balance (the top band) can be sent."""
     tops = {band.place.name: band for band in bands if band.up_to is None and not band.place.own}
     reachable = tuple(name for name, band in tops.items() if band.asked)
-    always = tuple(name for name in reachable if all(dict(one.places)[name] is None for one in kept))
+    always = tuple(
+        name for name in reachable if all(dict(remaining.places)[name] is None for remaining in kept)
+    )
     if always:
         return Rescue(reachable, always, "")
     if reachable:
-        bad = next(one for one in kept if all(dict(one.places)[name] is not None for name in reachable))
+        bad = next(
+            remaining
+            for remaining in kept
+            if all(dict(remaining.places)[name] is not None for name in reachable)
+        )
         return Rescue(
             reachable,
             (),
@@ -236,5 +250,5 @@ def _rescue(bands: tuple[Band, ...], kept: tuple[Kept, ...]) -> Rescue:
             f"give another quorum a tier for {' or '.join(reachable)}",
         )
     most = max((band.up_to or 0 for band in bands if band.asked and not band.place.own), default=0)
-    said = f"no quorum can sign above {sats(most)} to anyone" if most else "no quorum can pay anyone"
-    return Rescue((), (), f"{said}, so the whole balance cannot be moved in one payment")
+    problem = f"no quorum can sign above {sats(most)} to anyone" if most else "no quorum can pay anyone"
+    return Rescue((), (), f"{problem}, so the whole balance cannot be moved in one payment")

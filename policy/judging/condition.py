@@ -165,5 +165,5 @@ def check(condition: Condition, clause: Clause, profile: Profile, facts: Facts) 
     """Check one clause. An exception makes it undecidable; only the exception's type is reported, never its text."""
     try:
         return condition.check(clause.value, profile, facts)
-    except Exception as fault:
-        return Said(None, f"it cannot be decided ({type(fault).__name__})")
+    except Exception as error:
+        return Said(None, f"it cannot be decided ({type(error).__name__})")

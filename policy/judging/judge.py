@@ -65,9 +65,9 @@ def _judged(profile: Profile, facts: Facts) -> Judgement:
                 facts.clock.now_ms, next((result.grant for result in decided if result.grant), b"")
             )
         question = describe(facts.spend) if asks else ()
-    except Exception as fault:
+    except Exception as error:
         outcome, asks = Outcome.REFUSE, False
-        reasons.append(_error_reason(tags.ASK, fault))
+        reasons.append(_error_reason(tags.ASK, error))
     refused = outcome is Outcome.REFUSE
     waits = [result.wait_until_ms for result in decided if result.wait_until_ms is not None]
     return Judgement(
@@ -103,11 +103,11 @@ def _prefixed(layer: _Layer, base: Profile) -> _Layer:
     return replace(layer, reasons=named(layer.reasons), decided=decided)
 
 
-def _error_reason(tag: str, fault: Exception, line: int = 0) -> Reason:
+def _error_reason(tag: str, error: Exception, line: int = 0) -> Reason:
     """Return the refusal for a rule that raised. It names the exception's type but not its text, which may be
     hostile.
     """
-    return Reason(tag, line, f"cannot be decided ({type(fault).__name__})", Outcome.REFUSE)
+    return Reason(tag, line, f"cannot be decided ({type(error).__name__})", Outcome.REFUSE)
 
 
 def _layer(profile: Profile, facts: Facts) -> _Layer:
@@ -141,8 +141,8 @@ def _rules(profile: Profile, facts: Facts) -> list[Reason]:
                 reasons.append(Reason(tag.name, finding.line, finding.text, Outcome.REFUSE))
                 if len(reasons) - before == MAX_FINDINGS:
                     break
-        except Exception as fault:
-            reasons[before:] = [_error_reason(tag.name, fault)]
+        except Exception as error:
+            reasons[before:] = [_error_reason(tag.name, error)]
     return reasons
 
 
@@ -227,8 +227,8 @@ def _decided(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     broken = tuple(_misses(tier, tier.limits, "refuses", profile, facts))
     try:
         decided = decide(tier, profile, facts)
-    except Exception as fault:
-        decided = Decided((_error_reason(tags.TIER, fault, tier.line),))
+    except Exception as error:
+        decided = Decided((_error_reason(tags.TIER, error, tier.line),))
     return (
         decided
         if not broken
@@ -254,8 +254,8 @@ def _owner(facts: Facts) -> list[Reason]:
     try:
         if facts.owner_said is not None and not facts.owner_said.yes:
             return [Reason(tags.OWNER_NO, 0, "the owner rejected this spend", Outcome.REFUSE)]
-    except Exception as fault:
-        return [_error_reason(tags.OWNER_NO, fault)]
+    except Exception as error:
+        return [_error_reason(tags.OWNER_NO, error)]
     return []
 
 
@@ -275,8 +275,8 @@ def _conditions(decided: list[Decided], profile: Profile, facts: Facts) -> tuple
             text = "the combined quorum requirements are too many to fit in a verdict"
             return NO_DEMANDS, [Reason(tags.QUORUM_NODES, 0, text, Outcome.REFUSE)]
         return conditions, list(_unsatisfiable(conditions, profile, facts.wallet))
-    except Exception as fault:
-        return NO_DEMANDS, [_error_reason(tags.QUORUM_NODES, fault)]
+    except Exception as error:
+        return NO_DEMANDS, [_error_reason(tags.QUORUM_NODES, error)]
 
 
 def _unsatisfiable(conditions: Conditions, profile: Profile, wallet: WalletFacts) -> Iterator[Reason]:

@@ -139,7 +139,8 @@ DECISIONS = (
         keys=("tiers",),
     ),
     Tag(
-        tags.UNLESS, "tiers", "Require a matching tier whose `unless` does not exclude the spend.", "whatever its conditions need",
+        tags.UNLESS, "tiers", "Require a matching tier whose `unless` does not exclude the spend.",
+        "whatever its conditions need",
         keys=("tiers[].unless",),
     ),
     Tag(
@@ -151,13 +152,19 @@ DECISIONS = (
         "the profile", keys=("tiers[].then",),
     ),
     Tag(
-        tags.ASK, "people", "Require the owner's approval of this spend, no older than `within`, if the tier asks " "for it.", _OWNER_REPLY, keys=("tiers[].then.ask.owner", "tiers[].then.ask.within"),
+        tags.ASK, "people",
+        "Require the owner's approval of this spend, no older than `within`, if the tier asks for it.",
+        _OWNER_REPLY, keys=("tiers[].then.ask.owner", "tiers[].then.ask.within"),
     ),
     Tag(
-        tags.ASK_NUMBER, "people", "Require the number shown on the requesting device with the owner's " "approval, if the tier has `match`.", _OWNER_REPLY, keys=("tiers[].then.ask.match",),
+        tags.ASK_NUMBER, "people",
+        "Require the number shown on the requesting device with the owner's approval, if the tier has `match`.",
+        _OWNER_REPLY, keys=("tiers[].then.ask.match",),
     ),
     Tag(
-        tags.ASK_PEOPLE, "people", "Require the tier's number of approvals from each role. The requester " "never counts.", _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
+        tags.ASK_PEOPLE, "people",
+        "Require the tier's number of approvals from each role. The requester never counts.",
+        _PEOPLE, keys=("tiers[].then.ask.people", "tiers[].then.ask.within"),
     ),
     Tag(
         tags.ASK_DISTINCT, "people", "Require the tier's number of different approvers.",

@@ -73,7 +73,7 @@ def _approved_by(wanted: People, _profile: Profile, facts: Facts) -> Said:
 
 PEOPLE = (
     Condition(
-        "asked_by", "policy-initiator", "the requesting client is one of these", "[desk]", _CLIENT, read_whos,
+        "asked_by", "policy-initiator", "the requesting client is one of these", "[laptop]", _CLIENT, read_whos,
         typed(Words, _asked_by), ordered(Words, lambda a, b: a.words <= b.words),
     ),
     Condition(

@@ -73,7 +73,8 @@ def rules(profile: Profile, known: Known) -> Iterator[Remark]:
         if isinstance(rule_.window, Calendar):
             yield Remark.note(
                 rule_.line, "limits.velocity",
-                f"after a restart or clock jump, this window rolls over the longest possible {rule_.window.period.value} " "until the clock is confirmed", "run `assent clock confirm` then, or use a duration",
+                f"after a restart or clock jump, this window covers the longest possible {rule_.window.period.value} "
+                "until the clock is confirmed", "run `assent clock confirm` then, or use a duration",
             )  # fmt: skip
             break
 

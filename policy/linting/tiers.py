@@ -79,7 +79,8 @@ def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
         if implies(others, rest) or (others and implies(rest, others)):
             yield Remark.warning(
                 later.line, f"tiers[{number}]",
-                f"`{later.name}` is less strict than `{first.name}` for larger amounts: spends above " f"`{bound.key}` fall through to `{later.then.words}`",
+                f"`{later.name}` is less strict than `{first.name}` for larger amounts: spends above "
+                f"`{bound.key}` fall through to `{later.then.words}`",
                 f"narrow `{later.name}`, or make it as strict as `{first.name}` (line {first.line})",
             )  # fmt: skip
             return

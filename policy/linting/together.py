@@ -60,7 +60,8 @@ def _rescue(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark
     if survey.rescue.gap and not sure:
         yield _set(
             Severity.WARNING, f"there is no rescue path: {survey.rescue.gap}",
-            f"give every node a tier without a limit for one listed destination, so that any {survey.t} can sign, " "such as `{ask: ..., wait: ...}`",
+            f"give every node a tier without a limit for one listed destination, so that any {survey.t} can sign, "
+            "such as `{ask: ..., wait: ...}`",
         )  # fmt: skip
     for kept in survey.kept:
         if not any(most != 0 for name, most in kept.places if name != "the wallet itself"):

@@ -253,9 +253,9 @@ def read_destination(item: Node, context: Context) -> Destinations:
     try:
         script = context.readers.address(word, network)
         return Destinations(frozenset({script}), words=(shown(address_in(word)),))
-    except ValueError as wrong:
+    except ValueError as error:
         if word.startswith("node:"):
-            raise ProfileError(item.line, item.path, f"`{shown(word)}`: {wrong}") from None
+            raise ProfileError(item.line, item.path, f"`{shown(word)}`: {error}") from None
         near = f"; known lists: {', '.join(sorted(lists))}" if lists else ""
         raise ProfileError(
             item.line,
@@ -287,7 +287,7 @@ def _descriptor(item: Node, context: Context) -> Destinations:
         )
     try:
         scripts = context.readers.descriptor(text, first, last, context.network)
-    except ValueError as wrong:
+    except ValueError as error:
         raise ProfileError(
             node.line, node.path, f"is not a valid descriptor ({shown(str(error), 120)}); check it"
         ) from None

@@ -54,9 +54,9 @@ class Unit(Generic[T]):
             )
         try:
             return self.parse(node.value)
-        except NotAQuantity as wrong:
+        except NotAQuantity as error:
             raise ProfileError(
-                node.line, node.path, f"{wrong}; write {self.name} such as {self.example}"
+                node.line, node.path, f"{error}; write {self.name} such as {self.example}"
             ) from None
 
 

@@ -278,8 +278,8 @@ def _read_window(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None
         return Lifetime()
     try:
         return Rolling(DURATION.read(node))
-    except ProfileError as wrong:
-        raise ProfileError(wrong.line, wrong.path, f"{wrong.text}, or one of {', '.join(_WORDS)}") from None
+    except ProfileError as error:
+        raise ProfileError(error.line, error.path, f"{error.text}, or one of {', '.join(_WORDS)}") from None
 
 
 def _read_zone(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None) -> Zone:

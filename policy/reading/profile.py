@@ -187,8 +187,8 @@ def _zone(node: Node | None, readers: Readers, base: Profile | None) -> Zone | N
     name = need_text(node, "write a time zone such as Europe/Berlin or UTC")
     try:
         return readers.zone(name)
-    except ValueError as wrong:
-        raise ProfileError(node.line, node.path, shown(str(wrong), 200)) from None
+    except ValueError as error:
+        raise ProfileError(node.line, node.path, shown(str(error), 200)) from None
 
 
 # Lists.

@@ -1,1 +1,1 @@
-"""Drafts tried on the past and on the golden cases in the file."""
+"""Tries a draft policy against past requests and against the test cases in its file."""

@@ -1,6 +1,6 @@
-"""Golden tests: the cases in a profile's own file, judged by the real judge on facts made from what they say.
+"""Runs a profile's test cases through the real judge, on facts built from each case.
 
-Nothing of a wallet is needed: its coins and addresses are made up, the sizes are those of a Taproot wallet.
+No wallet is needed. Coins and addresses are synthetic, and sizes are those of a Taproot wallet.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from taproot import LeafFacts, OutPoint, Spend, SpendInput, SpendOutput, WalletP
 from taproot.spend import node_of
 
 _RATE = 2_000
-"""The fee rate of a case that says nothing of it, where the profile does not demand more: 2 sat/vB."""
+"""The default fee rate of a case in msat/vB, unless the profile requires more."""
 
 _CHANGE_SATS = 10_000_000
 _GAP_LIMIT = 20
@@ -36,7 +36,7 @@ _SPEND_ID = tagged_hash("assent/policy/case", b"spend")
 
 @dataclass(frozen=True, slots=True)
 class CaseResult:
-    """What became of one case: the outcome, the tags that led to it, and the judgement that they are from."""
+    """The result of one test case: the outcome, its tags, and the underlying judgement and facts."""
 
     case: Case
     outcome: Outcome
@@ -46,27 +46,27 @@ class CaseResult:
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """The tags that were expected and not given."""
+        """The expected tags that the result lacks."""
         return tuple(tag for tag in self.case.tags if tag not in self.given)
 
     @property
     def given(self) -> frozenset[str]:
-        """The tags of all reasons that speak for the outcome."""
+        """The tags of all reasons for the outcome."""
         return frozenset(self.codes)
 
     @property
     def passes(self) -> bool:
-        """Whether it is all as expected."""
+        """True if the outcome is the expected one and no expected tag is missing."""
         return self.outcome is self.case.expect and not self.missing
 
 
 def run_cases(profile: Profile) -> tuple[CaseResult, ...]:
-    """Judge every case of the profile's file."""
+    """Run every test case of a profile."""
     return tuple(run_case(profile, case) for case in profile.tests)
 
 
 def run_case(profile: Profile, case: Case) -> CaseResult:
-    """Judge one case; where it names the signers, they must satisfy what the approval demands of them too."""
+    """Run one test case. If it names a quorum, that quorum must also meet the approval's requirements."""
     facts = facts_of(profile, case)
     judgement = judge(profile, facts)
     outcome, codes = judgement.outcome, judgement.codes
@@ -79,7 +79,7 @@ def run_case(profile: Profile, case: Case) -> CaseResult:
 
 
 def reasons_for(result: CaseResult) -> tuple[Reason, ...]:
-    """The reasons that speak for the outcome."""
+    """Return the reasons for the result's outcome."""
     return tuple(r for r in result.judgement.reasons if r.outcome is result.outcome)
 
 
@@ -87,10 +87,10 @@ def reasons_for(result: CaseResult) -> tuple[Reason, ...]:
 
 
 def facts_of(profile: Profile, case: Case) -> Facts:
-    """The facts that a case describes."""
+    """Build the facts that a test case describes."""
     spend = spend_of(profile, case)
     wallet = case.wallet
-    grants = tuple(_grant(case, place) for place in range(1, len(case.grants) + 1))
+    grants = tuple(_grant(case, index) for index in range(1, len(case.grants) + 1))
     owner = case.owner
     return Facts(
         spend=spend,
@@ -108,10 +108,10 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         if owner is None
         else OwnerSaid(owner.yes, case.at_ms - owner.ago_ms, owner.matched, owner.unlocked),
         people=tuple(
-            PersonSaid(word.name, word.roles, word.yes, case.at_ms - word.ago_ms) for word in case.people
+            PersonSaid(reply.name, reply.roles, reply.yes, case.at_ms - reply.ago_ms) for reply in case.people
         ),
         waiting_since_ms=None if case.waited_ms is None else case.at_ms - case.waited_ms,
-        frozen="the case says so" if case.frozen else "",
+        frozen="set by the test case" if case.frozen else "",
         grants=grants,
         intent=_intent(case, spend),
         lockups={
@@ -119,7 +119,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
             for _, swap in spend.swaps
             if case.swap.twice
         },
-        open_swaps={_coin(b"open", place).txid: 2**32 for place in range(case.swap.open)},
+        open_swaps={_coin(b"open", index).txid: 2**32 for index in range(case.swap.open)},
         listed_since_ms=dict.fromkeys(
             profile.listed_scripts, 0 if case.listed_ms is None else case.at_ms - case.listed_ms
         ),
@@ -127,7 +127,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
 
 
 def spend_of(profile: Profile, case: Case) -> Spend:
-    """The transaction that a case describes: its payments, change unless all comes back, and a fee to fit."""
+    """Build a test case's transaction: its payments, its fee and, unless it is a self-transfer, change."""
     paths = tuple(sorted(case.coins.paths)) if case.coins is not None else ()
     outpoints = tuple(sorted(case.coins.outpoints)) if case.coins is not None else ()
     count = len(paths) + len(outpoints) if case.coins is not None else case.inputs
@@ -171,8 +171,8 @@ def spend_of(profile: Profile, case: Case) -> Spend:
     )
 
 
-def _coin(label: bytes, place: int) -> OutPoint:
-    return OutPoint(tagged_hash("assent/policy/case", label, place.to_bytes(4, "big")), 0)
+def _coin(label: bytes, index: int) -> OutPoint:
+    return OutPoint(tagged_hash("assent/policy/case", label, index.to_bytes(4, "big")), 0)
 
 
 def _output(index: int, payment: CasePayment, case: Case) -> SpendOutput:
@@ -182,7 +182,7 @@ def _output(index: int, payment: CasePayment, case: Case) -> SpendOutput:
     if not payment.script:
         return SpendOutput(index, payment.amount_sats, _OURS, "own", "p2tr", WalletPath(0, 0), True)
     kind = script_type(payment.script)
-    # The word stands for the address in reasons; a script of no kind has none.
+    # Reasons show the case's label in place of an address. These script types have no address.
     address = None if kind in {"nulldata", "nonstandard", "p2pk", "p2ms"} else payment.word
     return SpendOutput(index, payment.amount_sats, payment.script, address, kind, None)
 
@@ -200,12 +200,12 @@ def _fee(profile: Profile, case: Case, vsize: int) -> int:
     return max(least, -(-rate * vsize // 1_000))
 
 
-# What was before.
+# History.
 
 
 def _book(case: Case, spend: Spend) -> Book:
     earlier = sorted(enumerate(case.spent), key=lambda entry: -entry[1].ago_ms)
-    book = Book.of(_booking(case, spend, place, spent) for place, spent in earlier)
+    book = Book.of(_booking(case, spend, index, spent) for index, spent in earlier)
     if case.intent is not None and case.intent.spent:
         used = Booking(
             tagged_hash("assent/policy/case", b"used"), case.at_ms, 0, (_coin(b"used", 0),), intent=_INTENT_ID
@@ -214,12 +214,12 @@ def _book(case: Case, spend: Spend) -> Book:
     return book if case.recovered_ms is None else book.exhausted(case.at_ms - case.recovered_ms)
 
 
-def _booking(case: Case, spend: Spend, place: int, spent: CaseSpent) -> Booking:
-    outpoints = tuple(coin.outpoint for coin in spend.inputs) if spent.replaced else (_coin(b"spent", place),)
+def _booking(case: Case, spend: Spend, index: int, spent: CaseSpent) -> Booking:
+    outpoints = tuple(coin.outpoint for coin in spend.inputs) if spent.replaced else (_coin(b"spent", index),)
     pays = case.pays if spent.replaced else spent.pays
     payments = tuple((payment.script, payment.amount_sats) for payment in pays if payment.script)
     return Booking(
-        tagged_hash("assent/policy/case", b"earlier", place.to_bytes(4, "big")),
+        tagged_hash("assent/policy/case", b"earlier", index.to_bytes(4, "big")),
         case.at_ms - spent.ago_ms,
         sum(amount for _, amount in payments) + spent.fee_sats,
         outpoints,
@@ -244,14 +244,14 @@ def _chain(case: Case, spend: Spend) -> ChainFacts | None:
     )
 
 
-def _grant_id(place: int) -> bytes:
-    return tagged_hash("assent/policy/case", b"grant", place.to_bytes(4, "big"))
+def _grant_id(number: int) -> bytes:
+    return tagged_hash("assent/policy/case", b"grant", number.to_bytes(4, "big"))
 
 
-def _grant(case: Case, place: int) -> Grant:
-    grant: CaseGrant = case.grants[place - 1]
+def _grant(case: Case, number: int) -> Grant:
+    grant: CaseGrant = case.grants[number - 1]
     return Grant(
-        _grant_id(place),
+        _grant_id(number),
         grant.script,
         grant.sum_sats,
         case.at_ms + grant.left_ms,
@@ -265,16 +265,16 @@ _INTENT_ID = tagged_hash("assent/policy/case", b"intent")
 
 
 def _intent(case: Case, spend: Spend) -> Intent | None:
-    made = case.intent
-    if made is None:
+    described = case.intent
+    if described is None:
         return None
-    pays = case.pays if made.pays is None else made.pays
+    pays = case.pays if described.pays is None else described.pays
     return Intent(
         _INTENT_ID,
-        made.device,
+        described.device,
         spend.inputs[0].outpoint,
         tuple((payment.script, payment.amount_sats) for payment in pays if payment.script),
-        spend.fee_sats if made.max_fee_sats is None else made.max_fee_sats,
-        case.at_ms + (-1 if made.expired else 3_600_000),
+        spend.fee_sats if described.max_fee_sats is None else described.max_fee_sats,
+        case.at_ms + (-1 if described.expired else 3_600_000),
         case.at_ms,
     )

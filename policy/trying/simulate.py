@@ -1,8 +1,9 @@
-"""A wallet's history judged anew by a draft: what it would have said first of each request, and where that differs.
+"""Replays a wallet's past requests under a draft policy, and reports where the first outcome would have
+differed.
 
-The budgets are those that the draft itself would have had: a spend is booked when the draft does not refuse it and it
-was signed, or when the draft approves it by itself. What people said afterwards is left out on both sides, so what is
-compared is each policy's first word, and how often it would have asked.
+The replay keeps the draft's own budgets. It books a spend if the draft approves it automatically, or if it was
+signed and the draft does not refuse it. Later approvals are ignored on both sides, so the report compares each
+policy's first outcome and shows how often the draft would have asked.
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ from policy.verdict import Outcome
 from taproot import OutPoint
 
 MAX_REASONS = 3
-"""How many reasons of a surprise are told."""
+"""The maximum number of reasons reported for each difference."""
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One past request: its id, when it was judged, its facts (their book, clock and words are not looked at).
+    """One past request. The book, clock and replies in `facts` are ignored.
 
-    `said` is the first outcome that it had, `signed` whether this node signed it in the end.
+    `said` is its first outcome, and `signed` is True if this node eventually signed it.
     """
 
     id: str
@@ -46,7 +47,9 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Surprise:
-    """A request of which the draft would have said something else: what it pays, both outcomes, tags and reasons."""
+    """A request whose outcome under the draft (`would`) differs from the actual one (`said`), with the draft's
+    reasons.
+    """
 
     id: str
     at_ms: int
@@ -60,7 +63,7 @@ class Surprise:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """How often each outcome was said and would have been, and every difference, the strictest first."""
+    """The counts of actual and simulated outcomes, and every difference, strictest simulated outcome first."""
 
     events: int
     said: Mapping[Outcome, int]
@@ -69,7 +72,7 @@ class Report:
 
 
 def simulate(profile: Profile, history: Sequence[Event]) -> Report:
-    """Judge every event, in the order of its time, with the budgets that the draft would have had until then."""
+    """Judge each event in time order under `profile`, with the budgets that it would have had at that point."""
     books: dict[tuple[str, str], Book] = {}
     lockups: dict[bytes, tuple[frozenset[OutPoint], ...]] = {}
     open_swaps: dict[tuple[str, str], dict[bytes, int]] = {}
@@ -90,25 +93,25 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             lockups=lockups,
             open_swaps=open_swaps.setdefault(wallet, {}),
         )
-        found = judge(profile, facts)
+        judgement = judge(profile, facts)
         said[event.said] += 1
-        would[found.outcome] += 1
-        if found.outcome is not event.said:
-            reasons = [r.text for r in found.reasons if r.outcome is found.outcome]
+        would[judgement.outcome] += 1
+        if judgement.outcome is not event.said:
+            reasons = [r.text for r in judgement.reasons if r.outcome is judgement.outcome]
             surprises.append(
                 Surprise(
                     event.id,
                     event.at_ms,
                     describe(event.facts.spend),
                     event.said,
-                    found.outcome,
+                    judgement.outcome,
                     event.signed,
-                    found.codes,
+                    judgement.codes,
                     tuple(reasons[:MAX_REASONS]),
                 )
             )
-        if found.outcome is Outcome.APPROVE or (event.signed and found.outcome is not Outcome.REFUSE):
-            grant = b"" if found.booking is None else found.booking.grant
+        if judgement.outcome is Outcome.APPROVE or (event.signed and judgement.outcome is not Outcome.REFUSE):
+            grant = b"" if judgement.booking is None else judgement.booking.grant
             books[wallet] = books.get(wallet, Book()).with_booking(facts.booking(event.at_ms, grant))
             _lock(facts, lockups, open_swaps[wallet])
     surprises.sort(key=lambda surprise: (-surprise.would, surprise.said, surprise.at_ms))
@@ -118,17 +121,23 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
 def _lock(
     facts: Facts, lockups: dict[bytes, tuple[frozenset[OutPoint], ...]], open_swaps: dict[bytes, int]
 ) -> None:
-    """Count a spend's swaps as a node would. A history from a file has no invoices: each is taken as new, and paid."""
+    """Track a spend's swaps as a node would. A history file has no invoices, so its swaps count as new and paid."""
     real = [swap for _, swap in facts.spend.swaps if swap.invoice.text]
-    for hashed in ended_swaps(facts) if real else ():
-        del open_swaps[hashed]
+    for payment_hash in ended_swaps(facts) if real else ():
+        del open_swaps[payment_hash]
     for swap in real:
-        hashed, coins = swap.invoice.payment_hash, frozenset(coin.outpoint for coin in facts.spend.inputs)
-        lockups[hashed], open_swaps[hashed] = (*lockups.get(hashed, ()), coins), swap.timeout
+        payment_hash, coins = (
+            swap.invoice.payment_hash,
+            frozenset(coin.outpoint for coin in facts.spend.inputs),
+        )
+        lockups[payment_hash], open_swaps[payment_hash] = (
+            (*lockups.get(payment_hash, ()), coins),
+            swap.timeout,
+        )
 
 
 def event_of(profile: Profile, case: Case, number: int, *, said: Outcome, signed: bool) -> Event:
-    """An event made from what a case says of a spend; `number` tells it from all others of its history."""
+    """Build an event from a test case. `number` must be unique within the history."""
     facts = facts_of(profile, case)
     label = number.to_bytes(8, "big")
     inputs = tuple(
