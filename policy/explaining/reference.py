@@ -189,7 +189,7 @@ def reference() -> str:
         SWAPS,
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
-        "## Changing a profile\n\nA tighter profile applies at once. "
+        "## Changing a profile\n\nA tighter profile applies at once.\n"
         "A looser one must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),
         "## Tags\n\nEach reason cites one of these tags. Other parties learn only the tag, never the text.\n\n",

@@ -261,7 +261,7 @@ def test_an_older_book_knows_nothing_of_younger_ones(history: list[Booking], dat
 
 
 def paying(number: int, at_ms: int, coin_number: int, *paid: tuple[int, int], grant: int = 0) -> Booking:
-    """A spend with a fee of 10, asked for by `desk`; the grant under its number, 0 for none."""
+    """A spend with a fee of 10, requested by `desk`; the grant under its number, 0 for none."""
     payments = tuple((script(to), sats) for to, sats in paid)
     leaving = sum(sats for _, sats in paid) + 10
     under = bytes([grant]) * 32 if grant else b""

@@ -210,17 +210,18 @@ def test_every_change_is_told_with_its_place() -> None:
     assert told == {
         ("tighter", "limits.amount.sent", "amount: {sent: 0.4btc, keep: 100_000sat}",
          "`limits.amount.sent`: 50_000_000sat -> 40_000_000sat"),
-        ("same", "lists", "", "the lists hold 1 place more"),
+        ("same", "lists", "", "the lists hold 1 destination more"),
         ("looser", "tiers.everyday.when.pays_only", when,
-         "tier `everyday`: pays_only [friends, own], which now holds 1 place more"),
+         "tier `everyday`: pays_only [friends, own], which now holds 1 destination more"),
         ("looser", "tiers.everyday.when.sent_up_to", when,
          "tier `everyday`: sent_up_to 1_000_000sat -> 2_000_000sat"),
         ("looser", "tiers.larger.when.pays_only",
          "when: {pays_only: [friends, own], sent_up_to: 10_000_000sat}",
-         "tier `larger`: pays_only [friends, own], which now holds 1 place more"),
+         "tier `larger`: pays_only [friends, own], which now holds 1 destination more"),
         ("both", "tiers.larger.then", "- name: larger",
-         "tier `larger`: then ask the owner, 1 of role treasurer within 2h and wait 1h, over after 48h, cancelled by "
-         "auditor -> ask the owner, 2 of role treasurer and wait 1h, over after 48h, cancelled by auditor"),
+         "tier `larger`: then ask the owner, 1 of role treasurer within 2h and wait 1h, expires after "
+         "48h, cancelled by "
+         "auditor -> ask the owner, 2 of role treasurer and wait 1h, expires after 48h, cancelled by auditor"),
         ("same", "tiers.odd", "", "tier `odd`: removed"),
     }  # fmt: skip
 
@@ -471,7 +472,7 @@ def alarms(made: Profile) -> set[str]:
     """What is told of spends that are refused: these notices are not about a spend that passes."""
     rules = [rule.name for rule in made.deny]
     rules += [tier.name for tier in made.tiers if tier.then.refuse or tier.then.freeze]
-    return {f"rule `{name}` of {made.name} holds for a spend" for name in rules} | (
+    return {f"rule `{name}` of {made.name} matched a spend" for name in rules} | (
         alarms(made.base) if made.base is not None else set()
     )
 

@@ -80,7 +80,7 @@ def test_every_tag_has_advice_and_it_never_fails() -> None:
         for line in (0, 1, 7):
             text = advice(Reason(tag.name, line, "tier `all`: why", Outcome.REFUSE), made, facts)
             assert text, tag.name
-            assert "cannot be said" not in text, tag.name
+            assert "no advice is available" not in text, tag.name
 
 
 # The profile.
@@ -92,35 +92,36 @@ def test_a_tier_is_a_sentence_for_each_action() -> None:
 
     cold = "policies: {cold: " + "ab" * 32 + "}"
     to = "pays_only: friends, sent_up_to: 1_000_000sat"
-    assert tier(to, "then: approve") == "Pays up to 1_000_000sat to `friends` by itself."
+    assert tier(to, "then: approve") == "Pays up to 1_000_000sat to `friends` automatically."
     assert tier(to, "then: ask") == "Asks the owner before it pays up to 1_000_000sat to `friends`."
     assert tier(to, "then: refuse") == "Refuses to pay up to 1_000_000sat to `friends`."
     assert tier(to, "then: freeze") == "Freezes the wallet when asked to pay up to 1_000_000sat to `friends`."
-    assert tier(to, "then: grant") == "Pays up to 1_000_000sat to `friends` under a grant of the owner's."
+    assert tier(to, "then: grant") == "Pays up to 1_000_000sat to `friends` under a grant from the owner."
     assert tier(
         to, "then: {ask: {owner: true, people: {treasurer: 2, security: 1}, within: 2h, match: true}}"
     ) == (
-        "Asks the owner (with the number that the asking device shows) and 1 person of role security and 2 people of "
-        "role treasurer before it pays up to 1_000_000sat to `friends`. A yes counts for 2h."
+        "Asks the owner (with the number shown on the requesting device) and 1 person of role security and 2 people of "
+        "role treasurer before it pays up to 1_000_000sat to `friends`. An approval is valid for 2h."
     )
     assert tier(to, "then: ask, unlocked: true") == (
-        "Asks the owner before it pays up to 1_000_000sat to `friends`. The owner's yes may come from an unlocked "
+        "Asks the owner before it pays up to 1_000_000sat to `friends`. The owner may approve from an unlocked "
         "terminal, without the passphrase."
     )
     assert tier(to, "then: {ask: {distinct: 3}}").startswith("Asks 3 different people in all before it pays")
     assert tier(to, "then: {ask: {match: true}, wait: {delay: 24h, expires: 4d, cancel: [security]}}") == (
-        "Asks the owner (with the number that the asking device shows) and lets 24h pass before it pays up to "
-        "1_000_000sat to `friends`. It is over 4d after the wait began. Meanwhile whoever has role security may "
+        "Asks the owner (with the number shown on the requesting device) and waits 24h before it pays up to "
+        "1_000_000sat to `friends`. The spend expires 4d after the wait began. Meanwhile anyone with role security may "
         "cancel it."
     )
     assert (
-        tier("fee_up_to: 500sat", "then: approve") == "Signs a spend by itself, if the fee is at most 500sat."
+        tier("fee_up_to: 500sat", "then: approve")
+        == "Signs a spend automatically, if the fee is at most 500sat."
     )
     assert tier("round_trip: true, inputs_above: 3", "then: approve") == (
-        "Moves coins back to this wallet by itself, if it uses more coins than 3."
+        "Moves coins back to this wallet automatically, if the number of inputs is more than 3."
     )
     assert tier("sent_above: 1btc", "unless: {asked_by: desk}, then: approve, notify: true") == (
-        "Pays more than 100_000_000sat by itself, unless the client that asks is desk. The owner is told."
+        "Pays more than 100_000_000sat automatically, unless the requesting client is desk. The owner is notified."
     )
     assert tier(
         to,
@@ -153,25 +154,25 @@ change: {{nodes: [home, phone], people: {{security: 1}}, cooldown: 48h, cancel: 
     found = said(text)
     for sentence in (
         "3: `home` is a policy for regtest.",
-        "0: Days and hours are those of Europe/Berlin.",
-        "0: Limits for the wallet hold even if 1 node of it is evil.",
-        "7: It is for receiving only: it refuses every spend, whatever else stands here.",
+        "0: Days and hours are in the time zone Europe/Berlin.",
+        "0: The wallet's limits hold even with 1 malicious node.",
+        "7: It is for receiving only: it refuses every spend, regardless of the other rules.",
         "0: The coins under `coins.frozen` (2 entries) are never spent.",
-        "9: It comes with an intent for exactly it, signed beforehand by phone-app and not used before.",
+        "9: It needs a matching, unused intent, signed beforehand by phone-app.",
         "10: A spend uses at most 20 coins.",
         "0: A spend has at most 250 outputs. (by default)",
-        "12: Others receive at most 50_000_000sat by one spend.",
+        "12: Others receive at most 50_000_000sat per spend.",
         "13: There is no limit to the highest fee of one spend.",
         "15: Over time: at most 40_000_000sat and 40 spends per 24h.",
         "16: Over time: at most 1_000sat of fees and 3 recipients per month (Europe/Berlin) for each "
         "initiator.",
         "18: `nights`: Freezes the wallet if the time of day is within 22:00-06:00, unless it pays only this wallet. "
-        "The owner is told.",
-        f"20: 1. `t`: Pays to `friends` or {FRIEND} by itself.",
-        "20:    If it comes to `t`, it is refused unless with the fee there leaves at most 100_000_000sat.",
-        "0: Whatever fits none of these is refused.",
+        "The owner is notified.",
+        f"20: 1. `t`: Pays to `friends` or {FRIEND} automatically.",
+        "20:    A spend that matches `t` is refused unless the total with the fee is at most 100_000_000sat.",
+        "0: A spend that matches none of these is refused.",
         "21: To loosen anything, the owner of the node with role home, the owner of the node with role phone and 1 "
-        "person of role security must agree, and then 48h must pass; every node hears of it. Whoever has role audit "
+        "person of role security must agree, and then 48h must pass; every node is notified. Anyone with role audit "
         "may cancel it.",
     ):
         assert sentence in found, (sentence, found)
@@ -182,7 +183,11 @@ def test_an_overlay_is_told_with_its_base_and_each_part_says_whose_it_is() -> No
     overlay = "schema: 1\nname: home\nnetwork: regtest\nextends: house\nlimits: {fee: {max: 1_000sat}}\n"
     parts = {(one.part, one.line, one.text) for one in explain_profile(profile_of_text(overlay, base=base))}
     assert ("Every spend", 5, "The fee is at most 1_000sat.") in parts
-    assert ("In this order (`house`)", 7, "1. `all`: Pays to `friends` or this wallet by itself.") in parts
+    assert (
+        "In this order (`house`)",
+        7,
+        "1. `all`: Pays to `friends` or this wallet automatically.",
+    ) in parts
     assert not any(part == "In this order" for part, _, _ in parts)
 
 
@@ -196,11 +201,12 @@ VELOCITY = (
 def test_a_full_window_says_how_much_still_fits_and_when_there_is_room() -> None:
     text = told(VELOCITY + ALL, "pay: {friends: 0.7btc}, spent: {ago: 21h, amount: 0.5btc}, expect: refuse")
     assert text.startswith(
-        "refused, by policy home (1 reason)\nrefuse: the last 24h would come to 120_000_608sat"
+        "refused, by policy home (1 reason)\nrefuse: the last 24h would total 120_000_608sat"
     )
     assert "[policy-velocity-sum, line 6]" in text
     assert (
-        "what would change it: at most 49_999_700sat now, fee included; room again in about 3 hours, or raise `sum` "
+        "what would change it: at most 49_999_700sat now, fee included; budget frees up in about 3 "
+        "hours, or raise `sum` "
         "of that window (line 6)"
     ) in text
 
@@ -215,36 +221,38 @@ def test_a_single_payment_above_the_nodes_part_is_not_told_to_wait() -> None:
     [
         ("limits: {amount: {sent: 1btc}, velocity: unlimited}\n" + ALL, "pay: {friends: 1.5btc}",
          "send at most 100_000_000sat (50_000_000sat less), or raise limits.amount.sent (line 6)"),
-        (OPEN + ALL.replace("approve", "ask"), "pay: {friends: 1btc}", "a yes of the owner (`assent approve`)"),
+        (OPEN + ALL.replace("approve", "ask"), "pay: {friends: 1btc}", "the owner's approval (`assent approve`)"),
         (OPEN + ALL.replace("approve", "{ask: {match: true}}"), "pay: {friends: 1btc}, owner: true",
-         "a yes of the owner with the number"),
+         "the owner's approval with the number"),
         (OPEN + ALL.replace("approve", "{ask: {people: {treasurer: 2}}}"),
          "pay: {friends: 1btc}, people: {treasurer: 1}",
-         "a yes of 2 people of role treasurer; so far 1 of 2 of role treasurer"),
+         "approval by 2 people of role treasurer; so far 1 of 2 of role treasurer"),
         (OPEN + ALL.replace("approve", "{ask: {distinct: 3}}"), "pay: {friends: 1btc}, people: {treasurer: 1}",
-         "a yes of 2 more people, none of them whoever asks"),
+         "approval by 2 more people, other than the requester"),
         (OPEN + ALL.replace("approve", "{wait: {delay: 24h}}"), "pay: {friends: 1btc}, waited: 22h",
          "wait about 2 hours; all checks run again then"),
-        (OPEN + ALL, "pay: {stranger: 1btc}", "tier `all` fits if it pays only `friends` or this wallet (line 7)"),
+        (OPEN + ALL, "pay: {stranger: 1btc}", "tier `all` matches if it pays only `friends` or this wallet (line 7)"),
         (OPEN + ALL.replace("own]", "own], sent_up_to: 1btc"), "pay: {friends: 1.2btc}",
-         "others receive at most 100_000_000sat: 20_000_000sat less than it is (line 7)"),
+         "others receive at most 100_000_000sat: 20_000_000sat less than now (line 7)"),
         (OPEN + "deny: [{name: big, when: {sent_above: 1btc}, unless: {asked_by: desk}}]\n" + ALL,
-         "pay: {friends: 1.2btc}", "it is spared if the client that asks is desk; else nothing overrides rule `big`"),
+         "pay: {friends: 1.2btc}", "it is exempt if the requesting client is desk; otherwise nothing "
+         "overrides rule `big`"),
         (OPEN + ALL.replace("own]", "own], confirmations: 6"), "pay: {friends: 1btc}",
-         "name a source of the chain (`chain` in config.yaml), or take `confirmations` out (line 7)"),
+         "configure a chain backend (`chain` in config.yaml), or remove `confirmations` (line 7)"),
         (OPEN + ALL.replace("own]", "own], hours: 09:00-11:00"), "pay: {friends: 1btc}",
          "the time of day is within 09:00-11:00"),
         (OPEN + ALL.replace("own]", "own], hours: 09:00-11:00"), "pay: {friends: 1btc}, in_doubt: true",
          "confirm the clock (`assent clock confirm`)"),
-        (OPEN + ALL.replace("approve", "refuse"), "pay: {friends: 1btc}", "tier `all` decides so (line 7)"),
+        (OPEN + ALL.replace("approve", "refuse"), "pay: {friends: 1btc}", "tier `all` refuses it (line 7)"),
         (OPEN + ALL.replace("approve", "approve, unless: {data: true}").replace("data:", "carries_data:"),
-         "pay: {friends: 1btc}, data: true, change: true", "tier `all` fits"),
+         "pay: {friends: 1btc}, data: true, change: true", "tier `all` matches"),
         (OPEN + ALL.replace("approve", "approve, quorum: {roles: [home]}"),
          "pay: {friends: 1btc}, wallet: {nodes: [phone, cold], threshold: 2}", "add role home to the quorum"),
         ("receive_only: true\n" + OPEN + ALL, "pay: {friends: 1btc}", "a policy that is not receive-only (line 6)"),
-        (OPEN + ALL, "pay: {friends: 1btc}, frozen: true", "the owner thaws the wallet (`assent thaw`)"),
-        (OPEN + ALL, "pay: {friends: 1btc}, owner: false", "the owner takes the no back"),
-        (OPEN + ALL.replace("approve", "grant"), "pay: {friends: 1btc}", "a grant of the owner's for exactly whom"),
+        (OPEN + ALL, "pay: {friends: 1btc}, frozen: true", "run `assent thaw`"),
+        (OPEN + ALL, "pay: {friends: 1btc}, owner: false", "the owner can still approve"),
+        (OPEN + ALL.replace("approve", "grant"), "pay: {friends: 1btc}",
+         "a grant from the owner for exactly this recipient"),
     ],
 )  # fmt: skip
 def test_a_reason_says_what_would_change_it(rest: str, case: str, change: str) -> None:
@@ -288,7 +296,7 @@ def test_advice_that_fails_says_so_and_nothing_of_why() -> None:
         None,
         (),
     )
-    assert "it cannot be said (KeyError)" in "\n".join(explain(odd, profile(OPEN + ALL), found.facts))
+    assert "no advice is available (KeyError)" in "\n".join(explain(odd, profile(OPEN + ALL), found.facts))
 
 
 def test_the_same_facts_are_judged_as_the_case_says() -> None:

@@ -151,10 +151,10 @@ def test_circumstances_are_found() -> None:
 def test_too_much_to_look_at_is_said() -> None:
     many = ", ".join(f"till-{number}" for number in range(MAX_CIRCUMSTANCES + 1))
     found = look(LIMITED.replace("{pays_only", f"{{asked_by: [{many}], pays_only"))
-    assert any("more circumstances" in note for note in found.notes)
+    assert any("combinations of days, hours" in note for note in found.notes)
     lists = "".join(f"  l{n}: ['script:5120{n:064x}']\n" for n in range(MAX_PLACES + 5))
     found = look(LIMITED.replace("lists:\n", "lists:\n" + lists))
-    assert any("left out" in note for note in found.notes)
+    assert any("classes of destination" in note for note in found.notes)
 
 
 def test_places_are_told_apart_by_every_profile() -> None:
@@ -191,23 +191,23 @@ def test_what_is_odd_about_a_set() -> None:
 
     anyone = LIMITED.replace("[friends, own]", "[anyone, own]")
     refusing = LIMITED.replace("then: approve", "then: refuse")
-    assert "ERROR no quorum can pay anybody" in said(refusing, refusing, refusing)
+    assert "ERROR no quorum can make any payment" in said(refusing, refusing, refusing)
     assert "WARNING there is no rescue path" in said(LIMITED, LIMITED, LIMITED)
     assert "to an address that nobody listed" in said(anyone, anyone, anyone)
     assert "WARNING without n0 nobody can be paid anything" in said(LIMITED, LIMITED, refusing)
-    assert "the largest limit for that in any profile is 100_000_000sat" in said(LIMITED, PROFILE, PROFILE)
-    assert "limit for that" not in said(LIMITED, LIMITED, LIMITED)
+    assert "the largest limit in any profile is 100_000_000sat" in said(LIMITED, PROFILE, PROFILE)
+    assert "largest limit" not in said(LIMITED, LIMITED, LIMITED)
     listing = LIMITED.replace("lists:\n", "lists:\n  foes: [STRANGER]\n").replace(
         "[friends", "[foes, friends"
     )
-    assert "n0 would pay foes, and no quorum does" in said(listing, LIMITED, LIMITED)
+    assert "n0 would pay foes, but too few other nodes would" in said(listing, LIMITED, LIMITED)
     frozen = LIMITED.replace("lists:", f"coins: {{frozen: ['{'ab' * 32}:0']}}\nlists:")
-    assert "only n0 demands that some coins stay frozen, and n1 and n2 can sign" in said(
+    assert "only n0 demands that some coins stay frozen, but n1 and n2 can sign" in said(
         frozen, LIMITED, LIMITED
     )
     assert "stay frozen" not in said(frozen, frozen, LIMITED), "every two have one of them"
     to, other = "rescue: {to: STRANGER, fee: 1_000sat}\n", "rescue: {to: FRIEND, fee: 1_000sat}\n"
-    assert "do not name the same places under `rescue`" in said(LIMITED + to, LIMITED + other, LIMITED)
+    assert "have different destinations under `rescue`" in said(LIMITED + to, LIMITED + other, LIMITED)
     assert "WARNING there is no rescue path" in said(LIMITED + to, LIMITED, LIMITED)
     every = said(LIMITED + to, LIMITED + to, LIMITED + to)
     assert "rescue path" not in every

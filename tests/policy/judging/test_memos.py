@@ -68,6 +68,6 @@ def test_no_policy_of_before_lets_more_pass() -> None:
 def test_it_is_looser_told_in_words_and_no_place_for_a_rescue() -> None:
     assert compare(profile(PROFILE), profile(WITH_MEMO)).direction is Direction.LOOSER
     assert compare(profile(WITH_MEMO), profile(PROFILE)).direction is Direction.TIGHTER
-    assert "a memo without money" in str(explain_profile(profile(WITH_MEMO)))
-    with pytest.raises(ProfileError, match="`memo` rescue nothing"):
+    assert "a zero-value memo" in str(explain_profile(profile(WITH_MEMO)))
+    with pytest.raises(ProfileError, match="`memo` are not allowed"):
         profile(PROFILE + "rescue: {to: [FRIEND, memo], fee: 500_000sat}\n")

@@ -106,8 +106,8 @@ def test_whose_yes_is_missing() -> None:
     assert found.outcome is Outcome.ASK
     assert (found.asks_owner, found.number) == (True, True)
     assert found.asks_people == (
-        "tier `everyday` asks people: 0 of 1 of role security; 0 of 1 of role treasurer",
-        "tier `everyday` asks 2 different people; 0 said yes",
+        "tier `everyday` needs approvers: 0 of 1 of role security; 0 of 1 of role treasurer",
+        "tier `everyday` needs 2 different approvers; 0 approved",
     )
     found = said(action, facts(people=(ANN, BOB)))
     assert (found.asks_owner, found.asks_people) == (True, ())
@@ -158,7 +158,7 @@ def test_how_old_a_yes_may_be() -> None:
     assert set(doubt.codes) == {"policy-ask", "policy-ask-people"}, (
         "more time may have passed than the clock says"
     )
-    assert "before the clock is confirmed" in doubt.reasons[0].text
+    assert "until the clock is confirmed" in doubt.reasons[0].text
     forever = "{ask: {owner: true, people: {treasurer: 1}}}"
     assert said(forever, replace(fresh, clock=DOUBT)).outcome is Outcome.APPROVE
 
@@ -252,11 +252,11 @@ def test_what_cannot_be_decided_freezes_nothing() -> None:
 
 def test_the_owner_is_told() -> None:
     assert judge(profile(f"{PROFILE}    notify: true\n"), facts()).notices == (
-        "rule `everyday` of home holds for a spend",
+        "rule `everyday` of home matched a spend",
     )
     assert judge(profile(f"{PROFILE}    notify: false\n"), facts()).notices == ()
     told = judge(profile(deny("when: {sent_above: 1sat}\n    notify: true")), facts())
-    assert told.notices == ("rule `never` of home holds for a spend",)
+    assert told.notices == ("rule `never` of home matched a spend",)
     other = judge(profile(deny("when: {sent_above: 1btc}\n    notify: true")), facts())
     assert other.notices == ()
 

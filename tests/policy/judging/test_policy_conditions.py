@@ -162,7 +162,7 @@ def test_a_tier_that_cannot_be_decided_is_not_slipped_past(key: str, then: str) 
     assert judge(profile(text), told.fails).outcome is Outcome.APPROVE
     assert unsure.outcome >= strict.outcome
     assert not unsure.freezes
-    assert any("whether that tier fits cannot be decided" in reason.text for reason in unsure.reasons)
+    assert any("cannot decide whether that tier matches" in reason.text for reason in unsure.reasons)
 
 
 @pytest.mark.parametrize("key", OPEN)

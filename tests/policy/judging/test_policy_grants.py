@@ -103,7 +103,7 @@ class TestCovers:
         assert judgement.booking.grant == GRANT_ID
         assert not judgement.asks_owner
         assert judgement.codes == ("policy-grant",)
-        assert "500_000sat of 1_000_000sat and 1 of 4 payments are used" in judgement.reasons[0].text
+        assert "500_000sat of 1_000_000sat and 1 of 4 payments; valid until" in judgement.reasons[0].text
 
     def test_where_a_tier_asks_a_grant_is_the_answer(self) -> None:
         assert said(under(), "ask").outcome is Outcome.ASK
@@ -149,7 +149,7 @@ class TestWhom:
     def test_every_output_to_others_goes_to_the_payee(self, outputs: tuple[object, ...]) -> None:
         made = under(grant(), spend=spend(outputs=outputs))
         assert "policy-grant" in codes(made)
-        assert covering(profile(), made).why == (("policy-grant", "no grant is for whom it pays"),)
+        assert covering(profile(), made).why == (("policy-grant", "there is no grant for this recipient"),)
 
     def test_without_any_grant_it_says_so(self) -> None:
         assert codes(under()) == ("policy-grant",)
@@ -164,7 +164,7 @@ class TestWhom:
     def test_the_role_that_must_sign_is_one_nodes_alone(self, roles: tuple[str, ...]) -> None:
         made = under(grant(), wallet=wallet(roles=roles, me="phone"))
         assert codes(made) == ("policy-grant",)
-        assert "not one node alone" in covering(profile(), made).why[0][1]
+        assert "exactly one node" in covering(profile(), made).why[0][1]
 
 
 class TestSum:
@@ -173,7 +173,7 @@ class TestSum:
         made = under(grant(), book=used((500_001,)))
         assert codes(made) == ("policy-grant-sum",)
         assert (
-            "it pays 500_000sat, and left of 1_000_000sat, is 499_999sat"
+            "the spend pays 500_000sat, but only 499_999sat is left of 1_000_000sat"
             in covering(profile(), made).why[0][1]
         )
 

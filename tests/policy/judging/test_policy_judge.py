@@ -214,12 +214,12 @@ def test_a_full_window_says_when_there_is_room() -> None:
         Booking(b"\x01" * 32, NOW_MS - DAY // 2, 600_000, (OutPoint(b"\x44" * 32, 0),))
     )
     text = judge(profile(LIMITED), facts(book=book)).reasons[0].text
-    assert "the last 24h would come to 1_101_000sat" in text
-    assert text.endswith("room again in about 12 hours")
+    assert "the last 24h would total 1_101_000sat" in text
+    assert text.endswith("budget frees up in about 12 hours")
     doubt = (
         judge(profile(LIMITED), facts(book=book, clock=ClockReading(NOW_MS, in_doubt=True))).reasons[0].text
     )
-    assert "nobody has confirmed it" in doubt
+    assert "until the clock is confirmed" in doubt
 
 
 def test_a_replacement_is_not_paid_for_twice() -> None:
@@ -524,7 +524,7 @@ def test_demands_add_up_over_layers_and_no_further_than_a_verdict_can_tell() -> 
         rule = f"tiers:\n  - {{name: all, when: {{pays_only: anyone}}, then: approve, quorum: {sets}}}\n"
         made = replace(profile(overlay(rule), PROFILE), name=name, base=made)
     assert judge(made, given).codes == ("policy-quorum-nodes",)
-    assert "more is demanded" in judge(made, given).reasons[0].text
+    assert "too many to fit in a verdict" in judge(made, given).reasons[0].text
 
 
 def test_a_no_stands_whatever_the_tiers_say() -> None:

@@ -180,7 +180,7 @@ def test_an_overlay_may_narrow_the_rescue_and_never_add_one() -> None:
         ("freeze: {by_others_up_to: 31d}", "more than 30d"),
         ("freeze: {}", "by_others_up_to"),
         ("drills: {a_day: 0}", "zero"),
-        ("drills: never", "write keys here"),
+        ("drills: never", "write a mapping with keys from"),
     ],
 )  # fmt: skip
 def test_what_does_not_load(line: str, why: str) -> None:

@@ -73,7 +73,7 @@ def test_a_node_is_allowed_as_an_address_is():
     new = read(_payee(NAME, "regtest", "", "shop").added_to(old)["friends"].text)
     assert judge(new, GOOD).booking
     assert any("custodian" in one.text for one in lint(new))
-    assert any("all are refused" in one.text for one in lint(read(ANYONE, to="invoices")))
+    assert any("swaps are not enabled" in one.text for one in lint(read(ANYONE, to="invoices")))
 
 
 @pytest.mark.parametrize(("t", "n", "warned"), [(2, 3, False), (2, 4, True), (2, 5, True), (3, 5, False)])

@@ -64,8 +64,8 @@ def test_each_limit_to_the_last(check: Check, enough: Velocity, short: Velocity,
     made = facts(1, book=Book.of([past(9, HOUR, (2, 400_000))]))
     assert said(check, enough, made) == []
     (text,) = said(check, short, made)
-    assert text.startswith(f"the last 24h would come to {amount}; this node's part is ")
-    assert text.endswith("; room again in about 23 hours")
+    assert text.startswith(f"the last 24h would total {amount}; this node's part is ")
+    assert text.endswith("; budget frees up in about 23 hours")
     for other, rule, *_ in CASES:
         assert rule is enough or said(other, enough, made) == []
 
@@ -141,11 +141,11 @@ def test_per_recipient() -> None:
     made = facts(1, [(1, 200_000), (1, 300_000), (3, 5)], book=book)
     assert said(velocity_sum, Velocity(DAILY, sum_sats=900_000, per=Per.RECIPIENT), made) == []
     (text,) = said(velocity_sum, Velocity(DAILY, sum_sats=899_999, per=Per.RECIPIENT), made)
-    assert text.startswith("the last 24h to to1 would come to 900_000sat; ")
+    assert text.startswith("the last 24h to to1 would total 900_000sat; ")
     (text,) = said(velocity_count, Velocity(DAILY, count=1, per=Per.RECIPIENT), made)
-    assert text.startswith("the last 24h to to1 would come to 2 spends; ")
+    assert text.startswith("the last 24h to to1 would total 2 spends; ")
     (text,) = said(velocity_fees, Velocity(DAILY, fees_sats=1_999, per=Per.RECIPIENT), made)
-    assert text.startswith("the last 24h to to1 would come to 2_000sat of fees; ")
+    assert text.startswith("the last 24h to to1 would total 2_000sat of fees; ")
 
 
 def test_per_initiator() -> None:
@@ -153,7 +153,7 @@ def test_per_initiator() -> None:
     made = facts(1, book=book)
     assert said(velocity_sum, Velocity(DAILY, sum_sats=902_000, per=Per.INITIATOR), made) == []
     (text,) = said(velocity_sum, Velocity(DAILY, sum_sats=901_999, per=Per.INITIATOR), made)
-    assert text.startswith("the last 24h asked for by `desk` would come to 902_000sat; ")
+    assert text.startswith("the last 24h requested by `desk` would total 902_000sat; ")
     assert said(velocity_recipients, Velocity(DAILY, recipients=1, per=Per.INITIATOR), made) == []
     assert said(
         velocity_recipients,
@@ -167,7 +167,7 @@ def test_those_of_nobody_known_share_one_budget() -> None:
     (text,) = said(
         velocity_count, Velocity(DAILY, count=1, per=Per.INITIATOR), facts(1, initiator="", book=book)
     )
-    assert text.startswith("the last 24h asked for by nobody known would come to 2 spends; ")
+    assert text.startswith("the last 24h requested by an unknown client would total 2 spends; ")
 
 
 def test_by_the_calendar() -> None:
@@ -176,12 +176,12 @@ def test_by_the_calendar() -> None:
     made = facts(1, book=book)
     day = Velocity(Calendar(Period.DAY, BERLIN), count=1)
     (text,) = said(velocity_count, day, made)
-    assert text.startswith("this day (Europe/Berlin) would come to 2 spends; ")
-    assert text.endswith("; room again in about 6 hours")
+    assert text.startswith("this day (Europe/Berlin) would total 2 spends; ")
+    assert text.endswith("; budget frees up in about 6 hours")
     assert said(velocity_count, replace(day, count=2), made) == []
     assert said(velocity_count, replace(day, window=Calendar(Period.DAY, UTC)), made) == []
     (text,) = said(velocity_count, replace(day, window=Calendar(Period.WEEK, BERLIN), count=2), made)
-    assert text.startswith("this week (Europe/Berlin) would come to 3 spends; ")
+    assert text.startswith("this week (Europe/Berlin) would total 3 spends; ")
 
 
 def test_a_calendar_does_not_roll_while_the_clock_is_in_doubt() -> None:
@@ -190,7 +190,7 @@ def test_a_calendar_does_not_roll_while_the_clock_is_in_doubt() -> None:
     day = Velocity(Calendar(Period.DAY, BERLIN), count=1)
     assert said(velocity_count, day, made) == []
     (text,) = said(velocity_count, day, replace(made, clock=DOUBT))
-    assert text.endswith("; the clock jumped and nobody has confirmed it, so no window moves on")
+    assert text.endswith("; no budget frees up until the clock is confirmed")
     older = facts(1, book=Book.of([past(8, 26 * HOUR, (1, 400_000))]), clock=DOUBT)
     assert said(velocity_count, day, older) == []
 
@@ -201,11 +201,9 @@ def test_a_lifetime() -> None:
     assert said(velocity_sum, rule, made) == []
     for clock in (made.clock, DOUBT):
         (text,) = said(velocity_sum, replace(rule, sum_sats=901_999), replace(made, clock=clock))
-        assert text.startswith(
-            "all that was ever signed would come to 902_000sat; this node's part is 901_999sat"
-        )
+        assert text.startswith("the wallet's lifetime would total 902_000sat; this node's part is 901_999sat")
         assert text.endswith(
-            "per lifetime (2-of-2, 0 assumed evil); nothing ever leaves it, so waiting does not help"
+            "per lifetime (2-of-2, 0 assumed evil); a lifetime limit never resets, so waiting does not help"
         )
 
 
@@ -217,8 +215,8 @@ def test_a_lifetime() -> None:
             Calendar(Period.DAY, BERLIN), NOW_MS + 5 * HOUR + 14 * 60_000,
             "this day (Europe/Berlin): the budget counts as used up for about 6 hours more",
         ),
-        (Lifetime(), None, "all that was ever signed: the budget counts as used up for good; "
-         "limit a window that passes instead"),
+        (Lifetime(), None, "the wallet's lifetime: the budget counts as used up permanently; "
+         "use a rolling or calendar window instead"),
     ],
 )  # fmt: skip
 def test_a_recovered_node(window: Rolling | Calendar | Lifetime, until_ms: int | None, ending: str) -> None:
@@ -268,7 +266,7 @@ def test_blocks_between_spends() -> None:
     book = Book.of([past(8, HOUR, (1, 1), height=900), past(9, HOUR, (1, 1), height=1_000)])
     assert pace(facts(1, book=book, chain=chain(1_006))) == []
     assert pace(facts(1, book=book, chain=chain(1_005))) == [
-        Finding(9, "5 blocks passed since the last spend; 6 must lie between two spends")
+        Finding(9, "5 blocks passed since the last spend; the minimum between two spends is 6")
     ]
     assert pace(facts(1, book=book, chain=chain(990)))[0].text.startswith("0 blocks passed")
     assert pace(facts(1, book=Book(), chain=chain(5))) == []
@@ -287,7 +285,7 @@ def test_a_spend_that_is_booked_is_measured_from_the_one_before_it() -> None:
 
 def test_blocks_need_sources() -> None:
     assert pace(facts(1, book=Book()))[0].text == (
-        "this node has no source for the chain, so it cannot count blocks; 6 must lie between two spends"
+        "this node has no chain backend, so it cannot count blocks; the minimum between two spends is 6"
     )
     for made in (facts(1, chain=chain(9)), facts(1, chain=chain(9), clock=None, book=Book())):
         assert "no clock or no record of earlier spends" in pace(made)[0].text
@@ -295,7 +293,7 @@ def test_blocks_need_sources() -> None:
 
 def test_a_height_that_is_not_known() -> None:
     """Six blocks take an hour; after two hours each and two more nobody needs to ask."""
-    said = "the last spend was signed without knowing the height of the chain, so blocks count as passed in about "
+    said = "the last spend was signed at an unknown block height, so the blocks count as passed in about "
     unknown = facts(1, book=Book.of([past(9, HOUR, (1, 1))]), chain=chain(1_000))
     assert pace(unknown)[0].text.startswith(said + "3 hours")
     assert pace(replace(unknown, clock=ClockReading(NOW_MS + 3 * HOUR - 1, False)))
@@ -306,9 +304,7 @@ def test_a_recovered_node_does_not_know_its_last_spend() -> None:
     old = Book.of([past(9, HOUR, (1, 1), height=10)])
     for book in (Book().exhausted(NOW_MS), old.exhausted(NOW_MS)):
         recovered = facts(1, book=book, chain=chain(1_000))
-        assert pace(recovered)[0].text.startswith(
-            "this node was recovered without knowing the height of the chain"
-        )
+        assert pace(recovered)[0].text.startswith("this node was recovered at an unknown block height")
         assert pace(replace(recovered, clock=ClockReading(NOW_MS + 4 * HOUR, False))) == []
     since = old.exhausted(NOW_MS - 1).with_booking(past(7, 0, (1, 1), height=999))
     assert pace(facts(1, book=since, chain=chain(1_004)))[0].text.startswith("5 blocks passed")

@@ -59,7 +59,7 @@ def test_a_quantity_is_read(unit: Unit[int], text: str, value: int) -> None:
     ],
 )
 def test_what_could_be_two_numbers_is_none(unit: Unit[int], text: str) -> None:
-    with pytest.raises(NotAQuantity, match=f"`{re.escape(text)}` could mean two numbers"):
+    with pytest.raises(NotAQuantity, match=f"`{re.escape(text)}` is ambiguous"):
         unit.parse(text)
 
 

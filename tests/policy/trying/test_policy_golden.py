@@ -293,7 +293,7 @@ def test_each_key_of_a_case_tells(key: str) -> None:
     told = explained(wrong.judgement, profile_of_text(HEAD + rules), wrong.facts)
     for one in told:
         assert bool(one.advice) is (one.outcome is not Outcome.APPROVE), one
-        assert "cannot be said" not in one.advice, one
+        assert "no advice is available" not in one.advice, one
 
 
 def test_a_case_fails_when_outcome_or_tag_is_another() -> None:
@@ -347,10 +347,10 @@ def test_a_base_is_judged_with_the_cases_of_its_overlay() -> None:
 
 
 FAULTS = {
-    "expect: approved, pay: {friends: 1btc}": "`approved` is no outcome",
+    "expect: approved, pay: {friends: 1btc}": "`approved` is not an outcome",
     "pay: {friends: 1btc}": "is missing; write one of approve",
-    "expect: approve": "is missing; write whom it pays",
-    "expect: approve, pay: {}": "pays nobody",
+    "expect: approve": "is missing; write the payments",
+    "expect: approve, pay: {}": "is empty",
     "expect: approve, pay: {anyone: 1btc}": "write `stranger`",
     "expect: approve, pay: {enemies: 1btc}": "nor a known list",
     "expect: approve, pay: {friends: 5}": "has no unit",
@@ -358,16 +358,16 @@ FAULTS = {
     "expect: approve, pay: {friends: 1btc}, tag: nonsense": "docs/policy.md lists them",
     "expect: approve, pay: {friends: 1btc}, fees: 1sat": "did you mean `fee`?",
     "expect: approve, pay: {friends: 1btc}, fee: 1sat, rate: 1sat/vB": "not both",
-    "expect: approve, pay: {friends: 1btc}, at: 2026-13-01 10:00": "is no moment",
-    "expect: approve, pay: {friends: 1btc}, at: tomorrow": "is no moment",
-    "expect: approve, pay: {friends: 1btc}, wallet: 4-of-3": "cannot be",
-    "expect: approve, pay: {friends: 1btc}, wallet: big": "is no wallet",
-    "expect: approve, pay: {friends: 1btc}, wallet: {nodes: [a, b], threshold: 2, me: c}": "none of the nodes",
-    "expect: approve, pay: {friends: 1btc}, client: {roles: [x]}": "are a person's",
+    "expect: approve, pay: {friends: 1btc}, at: 2026-13-01 10:00": "is not a valid time",
+    "expect: approve, pay: {friends: 1btc}, at: tomorrow": "is not a valid time",
+    "expect: approve, pay: {friends: 1btc}, wallet: 4-of-3": "is invalid",
+    "expect: approve, pay: {friends: 1btc}, wallet: big": "is not a wallet",
+    "expect: approve, pay: {friends: 1btc}, wallet: {nodes: [a, b], threshold: 2, me: c}": "not one of the nodes",
+    "expect: approve, pay: {friends: 1btc}, client: {roles: [x]}": "only a person has roles",
     "expect: approve, pay: {friends: 1btc}, owner: yes": "yes",
     "expect: approve, pay: {friends: 1btc}, people: treasurer": "HOW MANY",
-    "expect: approve, pay: {friends: 1btc}, spent: [{ago: 2h}]": "says not how much",
-    "expect: approve, pay: {friends: 1btc}, spent: [{ago: 2h, replaced: true, amount: 1btc}]": "leave these out",
+    "expect: approve, pay: {friends: 1btc}, spent: [{ago: 2h}]": "has no amount",
+    "expect: approve, pay: {friends: 1btc}, spent: [{ago: 2h, replaced: true, amount: 1btc}]": "remove `to`",
     "expect: approve, pay: {friends: 1btc}, spent: [{amount: 1btc}]": "is missing; write how long ago",
     "expect: approve, pay: {friends: 1btc}, quorum: [{role: home, policy: ab}]": "is not 64 hex digits",
     "expect: approve, pay: {friends: 1btc}, inputs: 0": "zero is not a limit",

@@ -52,7 +52,7 @@ def test_a_refused_spend_takes_nothing_of_the_drafts_own_budget() -> None:
     [surprise] = report.surprises
     assert (surprise.id, surprise.said, surprise.would) == ("three", Outcome.APPROVE, Outcome.REFUSE)
     assert surprise.codes == ("policy-velocity-sum",)
-    assert "would come to" in surprise.reasons[0]
+    assert "would total" in surprise.reasons[0]
     assert surprise.lines[0] == "pay 60_000_000sat to friends"
     assert surprise.signed
 
