@@ -192,7 +192,7 @@ def reference() -> str:
         "## Changing a profile\n\nA tighter profile applies at once.\n"
         "A looser one must satisfy the active profile's `change` section.\n\n",
         _table(("in `change`", "meaning"), _CHANGE),
-        "## Tags\n\nEach reason cites one of these tags. Other parties learn only the tag, never the text.\n\n",
+        "## Tags\n\nEach reason cites one of these tags.\nOther parties learn only the tag, never the text.\n\n",
         *_tags(),
     ]
     return "".join(parts).rstrip("\n") + "\n"

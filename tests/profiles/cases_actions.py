@@ -1,4 +1,4 @@
-"""Of each tag that a tier's action or demand on the quorum gives: what passes, and what is asked, waits or refused."""
+"""A passing and a failing case for each tag of tier actions and quorum requirements."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from policy.verdict import Outcome
 
 
 def then(action: str) -> str:
-    """The usual profile with another action."""
+    """Return the default profile with another action."""
     return PROFILE.replace("then: approve", f"then: {action}")
 
 
 def quorum(demands: str) -> str:
-    """The usual profile with demands on the quorum."""
+    """Return the default profile with quorum requirements."""
     return f"{PROFILE}    quorum: {demands}\n"
 
 

@@ -1,6 +1,7 @@
-"""Of each tag of the baseline, fees, amounts, velocity and deny rules: what passes it, and what it refuses.
+"""A passing and a refused case for each tag of the baseline, fee, amount, velocity and deny rules.
 
-Every module `tests/profiles/cases_*.py` gives CASES by tag; `test_policy_tags.py` gathers them and demands all tags.
+Each `tests/profiles/cases_*.py` defines CASES by tag. `test_policy_tags.py` collects them and requires every
+tag.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ OP_RETURN = b"\x6a\x04text"
 
 @dataclass(frozen=True)
 class Case:
-    """A profile with facts it approves and facts it does not, for one reason only."""
+    """A profile, facts that it approves, and facts that it does not approve for exactly one reason."""
 
     good: Facts
     bad: Facts
@@ -76,7 +77,7 @@ def many(count: int) -> tuple[SpendOutput, ...]:
 
 
 def paying(sats: int, fee: int = 1_000) -> Facts:
-    """The usual spend with another amount or fee."""
+    """Return the default spend with another amount or fee."""
     return facts(spend(fee_sats=fee, outputs=(output(0, sats), change(amount=1_000_000 - sats - fee))))
 
 

@@ -1,4 +1,4 @@
-"""Of each condition: a value, facts for which it holds, facts for which it does not, and facts that leave it open."""
+"""For each condition: a value, and facts that make it true, false and undecidable."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ WITH_HEIR = facts(wallet=replace(facts().wallet, way=WayFacts("", 2, 2, outsider
 
 @dataclass(frozen=True)
 class Told:
-    """One condition with a value; `undecided` is None where its fact is always known."""
+    """One condition with a value. `undecided` is None if the condition is always decidable."""
 
     value: str
     holds: Facts
@@ -44,12 +44,12 @@ class Told:
 
 
 def tier(line: str) -> str:
-    """The usual profile with another tier."""
+    """Return the default profile with another tier."""
     return ZONED.replace("when: {pays_only: [friends, own]}\n    then: approve", line)
 
 
 def at(hours: int = 0, *, in_doubt: bool = False) -> Facts:
-    """The usual facts so many hours later. It is Sunday, 18:46:40 in Berlin, on 2030-03-17."""
+    """Return the default facts, some hours after Sunday 2030-03-17 18:46:40 in Berlin."""
     return facts(clock=ClockReading(NOW_MS + hours * HOUR_MS, in_doubt))
 
 

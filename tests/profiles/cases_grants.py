@@ -1,4 +1,4 @@
-"""Of each tag of grants and intents: what passes it, and what it refuses."""
+"""A passing and a refused case for each tag of grants and intents."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ INTENDED = facts(intent=INTENT)
 
 
 def used(*amounts: int) -> Book:
-    """Spends that were signed under the grant."""
+    """Return spends that were signed under the grant."""
     return book(
         *(
             booked(0x50 + i, payments=((FRIEND, sats),), leaving_sats=sats, grant=GRANT.id)

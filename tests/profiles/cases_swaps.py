@@ -1,4 +1,4 @@
-"""Of each tag of invoices and swaps: what passes it, and what it refuses."""
+"""A passing and a refused case for each tag of invoices and swaps."""
 
 from profiles.cases_base import Case
 from profiles.harness import NOW_MS, PROFILE, STRANGER, change, coin, facts, output, spend

@@ -1,6 +1,6 @@
-"""Random profiles over every condition there is, random edits of them, and random facts on which they differ.
+"""Random profiles that use every condition, random edits of them, and random facts that tell them apart.
 
-All values come from small sets, so that two of them are often equal, or only just not.
+Values come from small sets, so that two are often equal or nearly so.
 """
 
 from __future__ import annotations
@@ -193,7 +193,7 @@ def tier(r: Random, name: str) -> Tier:
 
 
 def tiers(r: Random, least: int) -> tuple[Tier, ...]:
-    """Some tiers; often one at the end that much of what nothing else fits does fit."""
+    """Draw some tiers, often ending with a catch-all."""
     made = tuple(tier(r, f"t{n}") for n in range(r.randint(least, 4)))
     if not made or r.random() < 0.4:
         return made

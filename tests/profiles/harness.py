@@ -1,4 +1,4 @@
-"""Spends, facts and profiles for the tests of policy: one that is approved, and ways to change a single thing."""
+"""Builders for policy tests: a default spend, facts and profile that approve, and ways to vary one thing."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ tiers:
 
 
 def decode(text: str, network: Network) -> bytes:
-    """Addresses of these tests: two words, and hex for others."""
+    """Decode the tests' addresses: two fixed names, or hex."""
     known = {"FRIEND": FRIEND, "STRANGER": STRANGER}
     if network is not Network.REGTEST or text not in known:
         raise ValueError("that is not an address")
@@ -55,13 +55,13 @@ READERS = Readers(decode, zone_of, descriptor_scripts)
 
 
 def profile(text: str = PROFILE, base: str = "") -> Profile:
-    """The profile of a text, perhaps over the base that another text describes."""
+    """Parse a profile, optionally with the text of its base."""
     below = profile(base) if base else None
     return read_profile(parse_settings(text, "test.yaml"), READERS, below)
 
 
 def overlay(rest: str) -> str:
-    """The text of a profile that extends the usual one."""
+    """Return the text of a profile that extends the default one."""
     return f"schema: 1\nname: mine\nnetwork: regtest\nextends: home\n{rest}"
 
 
@@ -120,12 +120,12 @@ NO = OwnerSaid(False, NOW_MS)
 
 
 def person(name: str, *roles: str, yes: bool = True, at_ms: int = NOW_MS) -> PersonSaid:
-    """What one person said of the spend."""
+    """Return one approver's reply to the spend."""
     return PersonSaid(name, roles, yes, at_ms)
 
 
 def chain(balance_sats: int = 10_000_000, *, confirmed: int = 6, tip_age_ms: int = HOUR_MS) -> ChainFacts:
-    """A chain whose newest block is so old, in which the usual coin was confirmed an hour for each block ago."""
+    """Return chain facts with a tip of this age, in which the default coin has aged an hour per confirmation."""
     height = 1_000
     at = (
         CoinFacts(height - confirmed + 1, NOW_MS - confirmed * HOUR_MS)
@@ -136,18 +136,18 @@ def chain(balance_sats: int = 10_000_000, *, confirmed: int = 6, tip_age_ms: int
 
 
 def booked(number: int = 0x44, ago_ms: int = HOUR_MS, leaving_sats: int = 600_000, **changes: Any) -> Booking:
-    """A spend that was signed before, with a coin of its own."""
+    """Return an earlier signed spend with its own coin."""
     made = Booking(bytes([number]) * 32, NOW_MS - ago_ms, leaving_sats, (OutPoint(bytes([number]) * 32, 0),))
     return replace(made, **changes)
 
 
 def book(*bookings: Booking) -> Book:
-    """What this node signed before."""
+    """Return a book of earlier signed spends."""
     return Book.of(bookings)
 
 
 class Broken:
-    """Whatever is done with it fails, with a text that nobody may read."""
+    """An object that raises on any use, with a text that must never be shown."""
 
     def _fail(self, *_: object) -> Any:
         raise RuntimeError("\x1b[2J a hostile text")

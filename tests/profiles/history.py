@@ -1,4 +1,4 @@
-"""Spends of any size and profiles of velocity alone, for the tests of budgets; and a slow book to compare with."""
+"""Spends and velocity-only profiles for budget tests, and a naive book to compare with."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def facts(
     chain: ChainFacts | None = None,
     n: int = 2,
 ) -> Facts:
-    """A spend of this number that pays these recipients, in a wallet of which each node's part is the whole."""
+    """Return the facts of spend `number` to these recipients, in a wallet where a node's share is the whole limit."""
     paid = tuple(payments)
     outputs = tuple(
         SpendOutput(i, sats, script(to), f"to{to}", "p2tr", None) for i, (to, sats) in enumerate(paid)
@@ -66,7 +66,7 @@ def profile(*rules: Velocity, min_blocks: int | None = None) -> Profile:
     return Profile("p", Network.REGTEST, None, written, rules, (), ())
 
 
-# The slow book: every question is a walk over everything.
+# The naive book, which answers every query with a full scan.
 
 
 def _period(window: Calendar, at_ms: int) -> tuple[int, ...]:
@@ -88,7 +88,7 @@ LONGEST = {Period.DAY: 26 * HOUR, Period.WEEK: 8 * DAY, Period.MONTH: 32 * DAY, 
 
 
 def inside(window: Window, at_ms: int, clock: ClockReading) -> bool:
-    """Whether a time that is not after now lies in the window."""
+    """Return True if a time that is not in the future lies in the window."""
     match window:
         case Rolling():
             return at_ms > clock.now_ms - window.length_ms
@@ -115,7 +115,7 @@ def _cost(scope: Scope, booking: Booking) -> int | None:
 
 @dataclass
 class SlowBook:
-    """The rule of conflicts as docs/design/policy.md has it, and nothing else."""
+    """A direct implementation of the conflict rule in docs/design/policy.md."""
 
     entries: list[tuple[Booking, OutPoint]] = field(default_factory=list)
 

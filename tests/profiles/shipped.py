@@ -1,4 +1,4 @@
-"""The profiles in configs/, by the names of their files, and which of them belong to one wallet."""
+"""The profiles in configs/ by file name, and the sets that form one wallet."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NAMES = tuple(
     sorted(
         path.relative_to(CONFIGS).with_suffix("").as_posix()
         for path in CONFIGS.rglob("*.yaml")
-        if path.parent.name != "settings"  # files that are no profiles
+        if path.parent.name != "settings"  # files that are not profiles
     )
 )
 PERSONAL = ("home", "phone", "offline")
@@ -26,13 +26,13 @@ ENTERPRISE = ("treasury", "operations", "security", "audit", "cold")
 
 
 def file_of(role: str) -> str:
-    """The name of the file that a role's node is given."""
+    """Return the name of the file for a role's node."""
     return f"enterprise/{role}" if role in ENTERPRISE else role
 
 
 @cache
 def texts(name: str) -> Texts:
-    """The text of a file, and of the one beside it that it extends."""
+    """Return the text of a file and of its base."""
     path = CONFIGS / f"{name}.yaml"
     text = path.read_text(encoding="utf-8")
     base = extends(parse_settings(text, path.name))
@@ -42,6 +42,6 @@ def texts(name: str) -> Texts:
 
 @cache
 def shipped(name: str) -> Profile:
-    """The profile in a file."""
+    """Load a profile by file name."""
     found = texts(name)
     return profile_of_texts(found.text, found.base)

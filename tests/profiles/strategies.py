@@ -1,4 +1,4 @@
-"""Random profiles and facts for the properties of a judgement: every part of the language, and every kind of fact."""
+"""Hypothesis strategies for profiles and facts, covering the whole language and every kind of fact."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ from taproot import Network, OutPoint, Spend, SpendInput, SpendOutput, WalletPat
 DAY_MS = 24 * HOUR_MS
 LINES = st.integers(1, 99)
 
-# Facts: wild ones, which no reading could give, and sane ones.
+# Facts: arbitrary ones that no parser could produce, and realistic ones.
 
 AMOUNTS = st.one_of(st.integers(0, 3_000_000), st.integers(-5, 2**63))
 SCRIPTS = st.sampled_from([FRIEND, STRANGER, OURS, b"", b"\x6a\x01x", b"\x51\x02\x4e\x73"])
@@ -150,7 +150,7 @@ def _read(key: str) -> Clause:
 
 
 READ = {key: _read(key) for key in CONDITIONS}
-"""Of each condition a clause, as a file would bring it about."""
+"""One clause per condition, as the parser would produce it."""
 
 PLACES = st.builds(
     Destinations,
@@ -277,7 +277,7 @@ def tighter_velocity(draw: st.DrawFn, made: Profile) -> Profile:
 
 
 def tighter_action(draw: st.DrawFn, made: Profile) -> Profile:
-    """One tier of any place demands more of what fits it."""
+    """Make one tier's action stricter."""
     if not made.tiers:
         return made
     at = draw(st.integers(0, len(made.tiers) - 1))
@@ -304,7 +304,7 @@ def tighter_action(draw: st.DrawFn, made: Profile) -> Profile:
 
 
 def narrower_last_tier(draw: st.DrawFn, made: Profile) -> Profile:
-    """Only the last tier: a spend that an earlier one no longer fits could find a milder one further on."""
+    """Narrow only the last tier, because a spend that leaves an earlier one could match a more permissive one."""
     if not made.tiers or draw(st.booleans()):
         return replace(made, tiers=made.tiers[:-1])
     last = made.tiers[-1]
@@ -331,7 +331,7 @@ def more_forbidden(draw: st.DrawFn, made: Profile) -> Profile:
 
 
 def over_it(draw: st.DrawFn, made: Profile) -> Profile:
-    """An overlay that says little."""
+    """Extend the profile with a nearly empty overlay."""
     top = replace(draw(profiles()), base=made)
     return replace(top, tiers=()) if draw(st.booleans()) else top
 
@@ -350,9 +350,9 @@ WAYS: tuple[Callable[[st.DrawFn, Profile], Profile], ...] = (
 
 @st.composite
 def stricter(draw: st.DrawFn, made: Profile) -> Profile:
-    """A profile that is stricter by one to four of these ways."""
+    """Make a profile stricter in one to four of these ways."""
     for _ in range(draw(st.integers(1, 4))):
         way = draw(st.sampled_from(WAYS))
-        # An overlay hides its own defaults, so only what it adds to its base is compared from then on.
+        # An overlay has no defaults of its own, so from here on only its additions are compared.
         made = way(draw, made) if made.base is None else over_it(draw, made)
     return made

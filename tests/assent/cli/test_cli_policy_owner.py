@@ -112,7 +112,7 @@ def test_golden_cases_are_told_one_by_one_and_a_failure_is_exit_3(
     assert run(["policy", "test", "good.yaml", "bad.yaml"]) == 3
     out, err = capsys.readouterr()
     assert "FAIL bad.yaml:8: a friend: refuse, expected approve with policy-tier\n" in out
-    assert "       others receive 10_000_000sat; the most is 1_000_000sat" in out
+    assert "       others receive 10_000_000sat; the maximum is 1_000_000sat" in out
     assert out.endswith("3 of 4 cases pass\n")
     assert err == "assent: 1 of 4 cases fail\n"
     assert run(["policy", "test", "bad.yaml", "--json"]) == 3
@@ -141,7 +141,7 @@ def test_a_profile_is_told_in_prose_with_its_lines(here: Path, capsys: pytest.Ca
     assert run(["policy", "explain", "shop.yaml"]) == 0
     shown = capsys.readouterr().out.splitlines()
     assert "    3  `shop` is a policy for regtest." in shown
-    assert "   15  1. `friends`: Pays up to 60_000sat to `friends` or this wallet by itself." in shown
+    assert "   15  1. `friends`: Pays up to 60_000sat to `friends` or this wallet automatically." in shown
     assert "   18  2. `more`: Asks the owner before it pays to `friends` or this wallet." in shown
     assert run(["policy", "explain", "shop.yaml", "--json"]) == 0
     facts = given(capsys)
@@ -261,7 +261,7 @@ def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.
             "\nasks, by policy shop (1 reason)\nask: tier `more` asks the owner [policy-ask, line 18]\n"
             in shown
         )
-        assert "  what would change it: a yes of the owner (`assent approve`)\n" in shown
+        assert "  what would change it: the owner's approval (`assent approve`)\n" in shown
         assert run(["explain", big.hex(), "--json", *AT_NODE]) == 0
         facts = given(capsys)
         assert (facts["decision"], facts["codes"]) == ("ask", ["policy-ask"])
@@ -271,7 +271,7 @@ def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.
             "line": 18,
             "profile": None,
             "text": "tier `more` asks the owner",
-            "advice": "a yes of the owner (`assent approve`)",
+            "advice": "the owner's approval (`assent approve`)",
         }
         assert run(["explain", "00" * 32, *AT_NODE]) == 2
         assert "no request of id" in fault(capsys)

@@ -80,7 +80,7 @@ def test_names_are_looked_up_in_a_roster(tmp_path: Path, capsys: pytest.CaptureF
 def test_a_set_is_looked_at_together(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     files = [written(tmp_path, name) for name in ("a", "b")]
     assert run(["policy", "lint", *files]) == 3
-    assert "error: together: no quorum can pay anybody anything" in " ".join(capsys.readouterr().out.split())
+    assert "error: together: no quorum can make any payment" in " ".join(capsys.readouterr().out.split())
 
 
 def test_one_file_of_a_known_wallet(capsys: pytest.CaptureFixture[str]) -> None:
@@ -137,7 +137,7 @@ def test_one_signature_is_enough(tmp_path: Path, capsys: pytest.CaptureFixture[s
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [
-        (["who-can", THREE[0]], 2, "a threshold of 2 needs as many profiles"),
+        (["who-can", THREE[0]], 2, "a threshold of 2 needs that many profiles"),
         (["who-can", THREE[0], THREE[0]], 2, "two files are for the role home"),
         (["who-can", *THREE, "--roles", "a,b"], 2, "--roles names 2 roles for 3 files"),
         (["who-can", *THREE, "--stolen", "vault"], 2, "no node has the role vault"),

@@ -293,7 +293,7 @@ def test_each_setting_changes_the_verdict(key: str, handler: Judging) -> None:
     assert refused.verdict.decision is Decision.REFUSE
     assert len(refused.verdict.codes) == 1
     if not mild:
-        assert "no source for the chain" in handler.reasons(refused)
+        assert "no chain backend" in handler.reasons(refused)
 
 
 # The other parts.

@@ -152,7 +152,7 @@ def test_lint_refuses_rules_that_need_a_clock(tmp_path, capsys, old, new, errors
     file.write_text(FRIENDS.replace(old, new))
     assert run(["policy", "lint", str(file)]) == 0
     assert run(["policy", "lint", "--offline", "--json", str(file)]) == 3 * errors
-    assert capsys.readouterr().out.count("an offline node has none") == errors
+    assert capsys.readouterr().out.count("which an air-gapped signer lacks") == errors
 
 
 def announces(world, policy, ahead_ms=0):

@@ -98,7 +98,7 @@ def test_a_profile_has_one_digest_whether_its_list_is_here_or_not(tmp_path: Path
 )
 def test_only_the_one_form_of_a_packed_list_is_taken(change) -> None:
     data = packed(SCRIPTS[:2])
-    with pytest.raises(ValueError, match="no list of payees"):
+    with pytest.raises(ValueError, match="malformed payee list"):
         unpacked(change(data))
 
 

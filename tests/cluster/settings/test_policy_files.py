@@ -1,4 +1,4 @@
-"""Policy files that do not load: each names its line and its place, and a sentence says how to mend it."""
+"""Invalid policy files: each error names its line and path, and says how to fix it."""
 
 from __future__ import annotations
 
@@ -34,25 +34,25 @@ MAINNET_ADDRESS = "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrc
 
 @dataclass(frozen=True, slots=True)
 class Faulty:
-    """The good file with one thing changed, and what the refusal of it has to hold."""
+    """One change to the valid file, and what the resulting error must contain."""
 
     what: str
     old: str
     new: str
     line: int
     place: str
-    """The path in the file; empty where the file is no tree, or the fault is the whole file's."""
+    """The key path; empty if the file is not a tree or the error concerns the whole file."""
     hint: str
-    """A part of the sentence that says how to mend it."""
+    """A fragment of the error's advice."""
 
     def raw(self) -> bytes:
-        """The file as it stands on the disk."""
+        """Return the file's content on disk."""
         assert self.old in GOOD
         return GOOD.replace(self.old, self.new, 1).encode("utf-8")
 
 
 FAULTY = [
-    # What is written is not the language.
+    # Invalid syntax and unknown keys.
     Faulty("unknown key", "limits:", "limitz:", 7, "limitz", "did you mean `limits`?"),
     Faulty("unknown setting", "{sent: 0.1btc}", "{snt: 0.1btc}", 8, "limits.amount.snt", "did you mean `sent`?"),
     Faulty("unknown condition", "pays_only: f", "pays_onyl: f", 14, "tiers[0].when.pays_onyl",
@@ -149,7 +149,7 @@ FAULTY = [
     Faulty("descriptor of too many", "pays_only: friends",
            f'pays_only: [{{descriptor: "wpkh({XPUB}/0/*)#aaaaaaaa", first: 0, last: 1_000}}]', 14,
            "tiers[0].when.pays_only[0]", "1 to 1_000 indexes"),
-    # Who may ask, who may change, and one file over another.
+    # Intents, change rules and `extends`.
     Faulty("intents of nothing", "tiers:", "intents: {}\ntiers:", 12, "intents.from", "write `intents: required`"),
     Faulty("intents misspelled", "tiers:", "intents: {form: [app]}\ntiers:", 12, "intents.form",
            "did you mean `from`?"),
@@ -172,7 +172,7 @@ FAULTY = [
            "is above limits.fee.max"),
     Faulty("looser than the baseline", "limits:", "baseline: {max_inputs: 1_701}\nlimits:", 7, "baseline.max_inputs",
            "is looser than 1_700"),
-    # Lists and groups.
+    # Lists and mappings.
     Faulty("empty list", "pays_only: friends", "pays_only: []", 14, "tiers[0].when.pays_only",
            "write at least one destination"),
     Faulty("list for a group", "amount: {sent: 0.1btc}", "amount: [0.1btc]", 8, "limits.amount",
@@ -181,7 +181,7 @@ FAULTY = [
            "limits.velocity", "write a list of windows such as"),
     Faulty("text for a group", "when: {pays_only: friends}", "when: friends", 14, "tiers[0].when",
            "write a mapping with keys from"),
-    # YAML that surprises.
+    # YAML pitfalls.
     Faulty("duplicate key", "name: home\n", "name: home\nname: phone\n", 3, "name", "first on line 2); keep one"),
     Faulty("yes", "sent: 0.1btc", "sent: yes", 8, "limits.amount.sent", "write true or false"),
     Faulty("no as a name", "name: home", "name: no", 2, "name", "(or quote it)"),
@@ -210,7 +210,7 @@ FAULTY = [
 
 
 def refusal_of(raw: bytes, folder: Path) -> SettingsError:
-    """Why the file is refused, after the checks that hold for every refusal: one line, printable, for a person."""
+    """Return the file's error, after checking that it is one printable line."""
     path = folder / "node.yaml"
     path.write_bytes(raw)
     with pytest.raises(SettingsError) as caught:
@@ -252,7 +252,7 @@ def test_a_file_that_is_none(raw: bytes, line: int, hint: str, tmp_path: Path) -
 def test_a_file_is_read_as_editors_save_it(text: str, encoding: str, tmp_path: Path) -> None:
     path = tmp_path / "node.yaml"
     path.write_bytes(text.encode(encoding))
-    assert read_settings_text(path) == text  # to the letter: it is what other nodes are shown
+    assert read_settings_text(path) == text  # verbatim, because other nodes are shown this text
     assert load_profile(path).digest == profile_of_text(GOOD).digest
 
 

@@ -1,4 +1,4 @@
-"""The book of budgets: never below the truth, never refilled, and no double count of a replacement."""
+"""The budget book never undercounts, never restores a used budget, and counts a replacement once."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ DAY = 24 * HOUR
 
 
 def day(now: int) -> int:
-    """Where the day that ends now begins."""
+    """Return the start of the 24h window that ends now."""
     return now - DAY + 1
 
 
@@ -61,7 +61,7 @@ def histories(draw: st.DrawFn) -> list[Booking]:
 
 
 def truth(bookings: list[Booking]) -> tuple[int, int]:
-    """The largest sum, and the largest number, of spends that can all confirm: tried one by one."""
+    """Compute by brute force the largest total and count of spends that can all confirm."""
     sums, counts = [0], [0]
     for size in range(1, len(bookings) + 1):
         for chosen in combinations(bookings, size):
@@ -85,7 +85,7 @@ def test_never_below_what_can_confirm(history: list[Booking], now: int) -> None:
 
 @given(histories(), st.integers(0, 5 * DAY), st.integers(0, 8))
 def test_usage_is_what_a_walk_over_the_window_finds(history: list[Booking], now: int, fork: int) -> None:
-    """Also in an older book, whose line has gone on without it."""
+    """This also holds for an older book whose shared ledger has since grown."""
     books = [Book()]
     for entry in history:
         books.append(books[-1].with_booking(entry))
@@ -138,7 +138,7 @@ def test_order_of_spends_without_conflict_does_not_matter(
 def test_what_is_supposed_counts_as_if_it_were_booked_and_leaves_no_trace(
     history: list[Booking], coins: set[int], length: int
 ) -> None:
-    """Else each judgement after a trial would have to copy the ledger, which takes seconds in a long history."""
+    """Otherwise each judgement after a dry run would copy the ledger, which takes seconds for a long history."""
     now = history[-1].at_ms if history else 0
     paid = {"fee_sats": 1, "payments": ((b"\x51", 5),), "initiator": "desk", "intent": b"\x09" * 32}
     other = replace(booking(98, now, 10, 98), **paid)
@@ -189,7 +189,7 @@ def test_a_recovered_node_counts_every_window_as_full() -> None:
     assert book.exhausted(10) == book
 
 
-def test_what_must_leave_before_there_is_room() -> None:
+def test_what_must_leave_before_budget_frees_up() -> None:
     book = book_of(booking(1, 0, 500, 1), booking(2, HOUR, 300, 2), booking(3, 2 * HOUR, 100, 3))
 
     def leaves(limit: int, mine: Booking) -> int | None:
@@ -228,7 +228,9 @@ def test_a_time_before_the_last_counts_as_the_last() -> None:
 
 
 def test_a_replacement_stands_under_the_newest_it_conflicts_with() -> None:
-    """The old one leaves the window first; under its coin the replacement would be counted beside the newer one."""
+    """The old spend leaves the window first. Filed under its coin, the replacement would count next to the
+    newer one.
+    """
     book = book_of(booking(1, 0, 500, 1), booking(2, DAY, 500, 2), booking(3, DAY, 500, 1, 2))
     assert book.usage(day(DAY + 1)).sum_sats == 500
 
@@ -243,7 +245,7 @@ def test_usage_with_is_the_usage_of_the_book_with_it(history: list[Booking], now
 
 @given(histories(), st.data())
 def test_an_older_book_knows_nothing_of_younger_ones(history: list[Booking], data: st.DataObject) -> None:
-    """Books share an index; whichever is asked, and however they branch, each is as if it were alone."""
+    """Books share a ledger, but each answers as if it were alone, however they branch."""
     books = [Book()]
     made: list[list[Booking]] = [[]]
     for entry in history:
@@ -257,11 +259,11 @@ def test_an_older_book_knows_nothing_of_younger_ones(history: list[Booking], dat
             assert book.usage_with(entry, day(5 * DAY)) == book_of(*bookings).usage_with(entry, day(5 * DAY))
 
 
-# Scopes, and what else is looked up.
+# Scopes and other lookups.
 
 
 def paying(number: int, at_ms: int, coin_number: int, *paid: tuple[int, int], grant: int = 0) -> Booking:
-    """A spend with a fee of 10, requested by `desk`; the grant under its number, 0 for none."""
+    """Return a spend with a fee of 10 sats, requested by `desk`. Grant number 0 means no grant."""
     payments = tuple((script(to), sats) for to, sats in paid)
     leaving = sum(sats for _, sats in paid) + 10
     under = bytes([grant]) * 32 if grant else b""
@@ -295,7 +297,7 @@ def test_a_replacement_uses_a_grant_once() -> None:
     assert book.usage(EVER_MS, granted) == Usage(600, 2, 20)
     higher = paying(4, 3, 1, (1, 510), grant=7)
     assert book.usage_with(higher, EVER_MS, granted) == Usage(610, 2, 20)
-    # One that was not signed under the grant and replaces the first takes nothing from it.
+    # A replacement that was not signed under the grant does not reduce the grant's usage.
     other = book.with_booking(paying(5, 3, 1, (1, 900)))
     assert other.usage(EVER_MS, granted) == Usage(600, 2, 20)
 
@@ -370,7 +372,7 @@ def test_every_part_of_a_booking_is_kept() -> None:
 
 
 def test_no_sum_is_too_large() -> None:
-    """Whatever amounts a hostile request claims: the sums are right, and the book goes on."""
+    """Totals stay correct, and the book usable, whatever amounts a hostile request claims."""
     huge = [Booking(bytes([n]) * 32, n, 2**62, (coin(n % 5),), 2**62) for n in range(1, 9)]
     huge.append(Booking(b"\x63" * 32, 9, 2**80, (coin(3),), 0, ((script(1), 2**79),), "", 2**70))
     book = book_of(*huge)
@@ -402,7 +404,7 @@ def test_a_booking_makes_sense() -> None:
             replace(fine, **wrong)
 
 
-# Independence of size: not the time is taken, but how often a column is read.
+# Cost independent of size, measured in column reads instead of time.
 
 if TYPE_CHECKING:
     _Column = array[Any]
@@ -411,7 +413,7 @@ else:
 
 
 class Counted(_Column):
-    """A column that counts how many of its numbers are read."""
+    """A column that counts its reads."""
 
     reads = 0
 
@@ -424,7 +426,7 @@ class Counted(_Column):
 
 
 def counting(thing: object, seen: dict[int, tuple[object, Any]]) -> Any:
-    """A thing of a book with every column counting, however deep it lies; what is shared stays shared."""
+    """Recursively replace a book's columns with counting ones, preserving shared references."""
     if id(thing) in seen:
         return seen[id(thing)][1]
     made = Counted(thing.typecode, thing) if isinstance(thing, array) else thing
@@ -441,7 +443,7 @@ def counting(thing: object, seen: dict[int, tuple[object, Any]]) -> Any:
 
 
 def reads(size: int) -> list[int]:
-    """How many numbers each question reads, in a history of which a tenth are replacements."""
+    """Count the reads of each query, in a history where a tenth of the spends are replacements."""
     made = []
     for number in range(size):
         spent = number - 1 if number % 10 == 9 else number

@@ -1,4 +1,4 @@
-"""The policy's clock: never backwards, and never faster than time passes, whatever hour it is."""
+"""The policy clock never runs backwards or faster than real time, whatever the wall clock says."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ YEAR = 365 * 24 * HOUR
 
 
 def sure(wall_ms: int, *, by_peers: bool = True) -> PolicyClock:
-    """A clock that was right at its first start, and confirmed at once."""
+    """Return a clock that was correct at its first start and confirmed at once."""
     first = PolicyClock.first(wall_ms=wall_ms, monotonic_ms=0)
     return first.confirm(wall_ms=wall_ms, monotonic_ms=0, by_peers=by_peers)
 
@@ -86,14 +86,14 @@ def test_a_clock_that_fell_behind_is_in_doubt_until_it_is_right_again() -> None:
 
 
 def test_a_clock_held_back_is_in_doubt_beyond_the_slack() -> None:
-    """Or whoever slows it makes a yes, a grant and an intent live for ever, and a working day last all night."""
+    """Otherwise slowing the clock would keep approvals, grants and intents valid for ever, and stretch office hours."""
     at = {late: sure(0).read(wall_ms=HOUR - late, monotonic_ms=HOUR) for late in (SLACK_MS, SLACK_MS + 1)}
     assert [(one.now_ms, one.in_doubt) for one in at.values()] == [(HOUR - SLACK_MS, False), (HOUR, True)]
     right = at[SLACK_MS + 1].read(wall_ms=HOUR + 1, monotonic_ms=HOUR + 1)
     assert (right.now_ms, right.in_doubt) == (HOUR + 1, False)
 
 
-# A confirmed hour that lies behind the policy's time.
+# A confirmed wall time that is behind the policy time.
 
 
 @pytest.mark.parametrize("by_peers", [True, False])
@@ -112,7 +112,7 @@ def test_a_first_hour_that_was_ahead_stops_no_time(by_peers: bool) -> None:
 @pytest.mark.parametrize("back", [True, False])
 @pytest.mark.parametrize("then", [True, False])
 def test_an_hour_that_is_set_back_and_right_again_wins_nothing(back: bool, then: bool) -> None:
-    """Whoever confirms either: peers may be fooled by minutes, an owner by days."""
+    """This holds for any confirmation: peers may be off by minutes, an owner by days."""
     clock = sure(YEAR)
     wrong_ms = YEAR - (SLACK_MS if back else 3 * 24 * HOUR)
     for minute in range(1, 200, 2):
@@ -136,7 +136,7 @@ def test_peers_bring_back_the_hour_that_an_owner_got_wrong() -> None:
 
 
 def test_what_an_owner_said_of_the_hour_wins_no_time_once_peers_speak() -> None:
-    """An owner who sets the hour back three days, where peers then say the right one, has waited none of them."""
+    """If an owner sets the clock back three days and peers then correct it, no policy time has passed."""
     first = PolicyClock.restarted(last_ms=YEAR, monotonic_ms=0, hour=NO_HOUR)
     clock = first.confirm(wall_ms=YEAR - 72 * HOUR, monotonic_ms=0, by_peers=False)
     clock = clock.confirm(wall_ms=YEAR + HOUR, monotonic_ms=HOUR, by_peers=True)

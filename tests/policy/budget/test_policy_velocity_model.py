@@ -1,4 +1,4 @@
-"""The book and the rules of velocity against a slow book, over histories with conflicts, jumps, restarts and edits."""
+"""The book and the velocity rules against a naive model, over histories with conflicts, clock jumps and restarts."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Budgets(RuleBasedStateMachine):
 
     @rule(gap=st.integers(0, 3 * DAY))
     def restart(self, gap: int) -> None:
-        """Everything but the records is forgotten; the book is made anew from those."""
+        """Drop all state but the records, and rebuild the book from them."""
         self.wall_ms += gap
         self.monotonic_ms = 0
         self.clock = PolicyClock.restarted(last_ms=self.clock.now_ms, monotonic_ms=0, hour=NO_HOUR)
@@ -78,7 +78,7 @@ class Budgets(RuleBasedStateMachine):
 
     @property
     def reading(self) -> ClockReading:
-        """The policy's time, by which these books are kept."""
+        """The policy clock reading that the books use."""
         return ClockReading(self.clock.now_ms, self.clock.in_doubt)
 
     @rule(rules=st.lists(RULES, max_size=4))
@@ -110,7 +110,7 @@ class Budgets(RuleBasedStateMachine):
     @precondition(lambda self: self.slow.entries)
     @rule(data=st.data())
     def the_same_again(self, data: st.DataObject) -> None:
-        """A spend that is booked costs nothing more: it is let pass exactly where what is booked is within limits."""
+        """A booked spend costs nothing more, so it passes exactly if the booked total is within the limits."""
         booking, _ = data.draw(st.sampled_from(self.slow.entries))
         pays = [(to[2], sats) for to, sats in booking.payments]
         number = int.from_bytes(booking.spend_id, "little")
@@ -123,7 +123,7 @@ class Budgets(RuleBasedStateMachine):
         assert self.book.with_booking(again.booking(self.clock.now_ms)) is self.book
 
     def judged(self, made: Facts) -> bool:
-        """What the rules say of a spend, the same as the slow book says."""
+        """Judge a spend, and check that the rules agree with the naive model."""
         fine = True
         mine = made.booking(self.clock.now_ms)
         slow = self.slow.with_one(mine)
@@ -155,7 +155,7 @@ class Budgets(RuleBasedStateMachine):
             )
         ]
 
-    # What holds at all times.
+    # Invariants.
 
     @invariant()
     def every_total_is_the_slow_books(self) -> None:
@@ -182,12 +182,12 @@ class Budgets(RuleBasedStateMachine):
 
     @precondition(lambda self: self.slow.entries)
     @invariant()
-    def room_comes_when_the_last_that_must_leave_has_left(self) -> None:
+    def budget_frees_up_when_the_last_that_must_leave_has_left(self) -> None:
         mine = facts(99_999, [(1, 100)], coins=[1], fee_sats=7).booking(self.clock.now_ms)
         times = sorted({entry.at_ms for entry, _ in self.slow.entries})
         for limit in (107, 500, 2_000):
             found = self.book.must_leave_until(lambda usage: usage.sum_sats <= limit, mine, -(2**63))  # noqa: B023
-            assert found == _slow_room(self.slow.with_one(mine), times, limit)
+            assert found == _slow_free_time(self.slow.with_one(mine), times, limit)
 
     @invariant()
     def look_ups(self) -> None:
@@ -201,7 +201,7 @@ class Budgets(RuleBasedStateMachine):
                 assert self.book.paid_before(to, entry.spend_id) == before
 
 
-def _slow_room(slow: SlowBook, times: list[int], limit: int) -> int | None:
+def _slow_free_time(slow: SlowBook, times: list[int], limit: int) -> int | None:
     def total(after_ms: int) -> int:
         kept = SlowBook(
             [(e, under) for e, under in slow.entries if e.at_ms > after_ms or e is slow.entries[-1][0]]

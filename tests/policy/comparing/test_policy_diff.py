@@ -1,4 +1,4 @@
-"""The difference of two profiles: every kind of edit both ways, and that what is looser is never called tighter."""
+"""Profile comparison: every kind of edit in both directions, and a looser profile is never called tighter."""
 
 from __future__ import annotations
 
@@ -152,11 +152,11 @@ EDITS = {
     "a limit of a tier": ("fee_up_to: 20_000sat", "fee_up_to: 10_000sat", TIGHTER),
     "a wider excuse of a tier": ("unless: {asked_by: phone}", "unless: {asked_by: [phone, app]}", TIGHTER),
     "the owner not asked": ("owner: true, people", "owner: false, people", LOOSER),
-    "a yes without the passphrase": ("cancel: [auditor]}}", "cancel: [auditor]}}\n    unlocked: true", LOOSER),
+    "an approval without the passphrase": ("cancel: [auditor]}}", "cancel: [auditor]}}\n    unlocked: true", LOOSER),
     "with the number": ("owner: true, people", "owner: true, match: true, people", TIGHTER),
     "more people": ("{treasurer: 1}, within", "{treasurer: 2}, within", TIGHTER),
     "other people": ("{treasurer: 1}, within", "{security: 1}, within", BOTH),
-    "a yes that lasts": ("within: 2h", "within: 3h", LOOSER),
+    "an approval that lasts": ("within: 2h", "within: 3h", LOOSER),
     "a longer wait": ("delay: 1h", "delay: 2h", TIGHTER),
     "a wait that is sooner over": ("expires: 48h", "expires: 24h", TIGHTER),
     "nobody may cancel": ("delay: 1h, expires: 48h, cancel: [auditor]", "delay: 1h, expires: 48h", LOOSER),
@@ -165,7 +165,7 @@ EDITS = {
     "no role": (", roles: [home]", "", LOOSER),
     "no set of roles, where one of them must sign": (", never_only: [phone, offline]", "", SAME),
     "a tier no longer tells": ("    notify: true\n  - name: odd", "  - name: odd", LOOSER),
-    # How it may be changed.
+    # Change rules.
     "fewer must agree": ("people: {treasurer: 1}, cooldown", "cooldown", LOOSER),
     "no other node must agree": ("change: {nodes: [home], ", "change: {", LOOSER),
     "a shorter cooldown": ("cooldown: 48h", "cooldown: 24h", LOOSER),
@@ -264,7 +264,7 @@ def one(name: str, when: str, then: str, more: str = "") -> str:
 
 
 class TestFallingThrough:
-    """A spend that a tier no longer fits goes on to the next one, which may be milder."""
+    """A spend that no longer matches a tier falls through to the next one, which may be more permissive."""
 
     def test_a_narrower_tier_before_a_milder_one_is_looser(self) -> None:
         rest = one("rest", "pays_only: anyone", "approve")
@@ -300,7 +300,7 @@ class TestFallingThrough:
         most = one("m", "pays_only: anyone", "ask", "    unless: {bump: true}\n")
         bumps = one("b", "bump: true", "approve")
         assert compare(plain(most + bumps), plain(bumps + most)).direction is SAME
-        # Where it cannot be told whether it is a bump, neither tier fits; without the excuse one does.
+        # If `bump` is undecidable, neither tier matches. Without the `unless`, one does.
         without = plain(bumps + most.replace("    unless: {bump: true}\n", ""))
         assert compare(plain(bumps + most), without).direction is LOOSER
 
@@ -469,7 +469,7 @@ QUORUMS = [
 
 
 def alarms(made: Profile) -> set[str]:
-    """What is told of spends that are refused: these notices are not about a spend that passes."""
+    """Return the notifications that concern refused spends."""
     rules = [rule.name for rule in made.deny]
     rules += [tier.name for tier in made.tiers if tier.then.refuse or tier.then.freeze]
     return {f"rule `{name}` of {made.name} matched a spend" for name in rules} | (
@@ -478,7 +478,7 @@ def alarms(made: Profile) -> set[str]:
 
 
 def milder(new: Judgement, old: Judgement, known: set[str]) -> str:
-    """In what a new judgement is milder than the old one; empty where it is in nothing. `known` are old alarms."""
+    """Return how the new judgement is more permissive than the old, or nothing. `known` has the old alarms."""
     if new.outcome < old.outcome:
         return f"{old.outcome.name} became {new.outcome.name}"
     if old.freezes and not new.freezes:
@@ -495,7 +495,7 @@ def milder(new: Judgement, old: Judgement, known: set[str]) -> str:
 
 @pytest.mark.slow
 @given(st.integers(0, 2**40), st.integers(1, 4))
-@example(241407538, 2)  # a base is taken away, and with it all that named leaves
+@example(241407538, 2)  # removing a base also removes its `leaves`
 def test_what_is_looser_is_never_called_tighter(seed: int, changes: int) -> None:
     r = Random(seed)
     old = new = edits.profile(r)
@@ -514,7 +514,7 @@ def test_what_is_looser_is_never_called_tighter(seed: int, changes: int) -> None
             assert not milder(before, after, alarms(new)), compare(old, new).changes
 
 
-# It is of use: what a person would call tighter in the shipped files is.
+# The proof is not vacuous: plainly tighter edits of the built-in policies are recognised.
 
 STRICTER = {setting.key: setting.stricter for setting in SETTINGS}
 SHIPPED = sorted(path for path in CONFIGS.rglob("*.yaml") if "\ntiers:" in path.read_text(encoding="utf-8"))

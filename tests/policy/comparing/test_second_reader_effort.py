@@ -1,4 +1,4 @@
-"""What a second reader tried against the comparison of profiles: a node that lies may announce any two."""
+"""Denial of service through profile comparison. A malicious node can announce any two profiles."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_each_costly_part_of_a_proof_stops_when_there_are_no_steps_left(made: ob
 
 
 def test_what_takes_too_long_to_prove_is_not_called_tighter() -> None:
-    """It took minutes, in which the node heard neither its peers nor its owner."""
+    """An unbounded proof would block the node for minutes, deaf to its peers and its owner."""
     more = ", fee_up_to: 900sat, inputs_up_to: 9, days: mon, total_up_to: 1btc"
     assert compare(tiers(20, 2_000, more), tiers(20, 1_999, more)).direction is Direction.TIGHTER
     assert compare(tiers(500, 2_000, more), tiers(500, 1_999, more)).direction is Direction.BOTH

@@ -1,4 +1,4 @@
-"""Budgets as they stand: the numbers of the rules themselves, and when room returns, in every kind of window."""
+"""Budget reports match the rules' own numbers and say when budget frees up, for every kind of window."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_rolling_window_gives_back_the_oldest_first() -> None:
     made = profile("{window: 24h, sum: 1_000_000sat, count: 5, recipients: 3}", SPENT)
     back = {one.measure.key: (one.more_ms, one.all_ms) for one in stands(made)}
     assert back["sum"] == back["count"] == (4 * HOUR_MS, 21 * HOUR_MS)
-    # The same payee was paid twice: only when the second spend leaves does a recipient come back.
+    # The payee was paid twice, so the recipient count drops only when the second spend leaves the window.
     assert back["recipients"] == (21 * HOUR_MS, 21 * HOUR_MS)
 
 

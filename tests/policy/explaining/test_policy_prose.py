@@ -1,4 +1,4 @@
-"""A profile and a verdict in prose: every condition, setting, action and tag has its words, with lines and numbers."""
+"""Explanations of profiles and verdicts cover every condition, setting, action and tag, with lines and amounts."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def profile(rest: str) -> Profile:
 
 
 def said(rest: str) -> list[str]:
-    """The sentences, each with its line."""
+    """Return the explanation's sentences, each with its line."""
     return [f"{one.line}: {one.text}" for one in explain_profile(profile(rest))]
 
 
@@ -44,12 +44,12 @@ def only(rest: str, case: str) -> CaseResult:
 
 
 def told(rest: str, case: str) -> str:
-    """A case's verdict in prose."""
+    """Return the explanation of a test case's verdict."""
     found = only(rest, case)
     return "\n".join(explain(found.judgement, profile(rest), found.facts))
 
 
-# Nothing is without words.
+# Coverage.
 
 
 def test_every_condition_has_words_and_they_come_from_its_value() -> None:
@@ -198,7 +198,7 @@ VELOCITY = (
 )
 
 
-def test_a_full_window_says_how_much_still_fits_and_when_there_is_room() -> None:
+def test_a_full_window_says_how_much_still_fits_and_when_budget_frees_up() -> None:
     text = told(VELOCITY + ALL, "pay: {friends: 0.7btc}, spent: {ago: 21h, amount: 0.5btc}, expect: refuse")
     assert text.startswith(
         "refused, by policy home (1 reason)\nrefuse: the last 24h would total 120_000_608sat"

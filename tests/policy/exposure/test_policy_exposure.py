@@ -1,4 +1,4 @@
-"""Who can sign what: bands, quorums, what is left after a loss, and the rescue path."""
+"""The survey of who can sign what: bands, quorums, lost nodes and the rescue path."""
 
 from __future__ import annotations
 
@@ -213,7 +213,7 @@ def test_what_is_odd_about_a_set() -> None:
     assert "rescue path" not in every
     assert "under `rescue`" not in every
     intends = LIMITED + "intents: required\n"
-    assert "only n2 demands a signed intent, and n0 and n1 can sign" in said(LIMITED, LIMITED, intends)
+    assert "only n2 demands a signed intent, but n0 and n1 can sign" in said(LIMITED, LIMITED, intends)
 
 
 @pytest.mark.parametrize(
@@ -266,10 +266,10 @@ def test_pack_is_never_below_a_search_and_exact_where_it_says_so(data: st.DataOb
         best = 0
         for way in ways:
             spots = [names.index(name) for name in way.budgets]
-            room = min(way.high, *(sums_left[spot] for spot in spots))
-            if room < way.low or not all(counts_left[spot] for spot in spots):
+            available = min(way.high, *(sums_left[spot] for spot in spots))
+            if available < way.low or not all(counts_left[spot] for spot in spots):
                 continue
-            for sats in range(way.low, room + 1):
+            for sats in range(way.low, available + 1):
                 after = tuple(s - sats * (i in spots) for i, s in enumerate(sums_left))
                 best = max(
                     best, sats + seek(after, tuple(c - (i in spots) for i, c in enumerate(counts_left)))

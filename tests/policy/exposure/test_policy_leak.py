@@ -1,4 +1,6 @@
-"""The worst loss against the real judge and real books: thieves who rotate quorums reach it, and never pass it."""
+"""Against the real judge and books, a thief who rotates quorums reaches the computed worst loss and never
+exceeds it.
+"""
 
 from __future__ import annotations
 
@@ -44,8 +46,8 @@ SHIPPED = [
 
 
 @dataclass
-class House:
-    """Honest nodes with their books, a thief who has the others, and the judge that is shipped."""
+class Cluster:
+    """A wallet's honest nodes with their books and the real judge. A thief controls the other nodes."""
 
     members: dict[str, Member]
     t: int
@@ -56,7 +58,7 @@ class House:
     now: Circumstance = field(default_factory=lambda: Circumstance(NOW_MS))
 
     @classmethod
-    def of(cls, profiles: Mapping[str, Profile], t: int, stolen: Sequence[str]) -> House:
+    def of(cls, profiles: Mapping[str, Profile], t: int, stolen: Sequence[str]) -> Cluster:
         members = {role: Member.of(role, made) for role, made in profiles.items()}
         return cls(members, t, frozenset(stolen), {role: Book() for role in members if role not in stolen})
 
@@ -77,13 +79,13 @@ class House:
         return replace(plain, spend=spend, spend_id=number, intent=intent, initiator=client)
 
     def said(self, role: str, place: Place, sats: int) -> Judgement:
-        """What a node says at once, or after a delay that nobody cancelled."""
+        """Return a node's judgement, at once or after a delay that nobody cancelled."""
         facts, made = self.facts(role, place, sats), self.members[role].profile
         found = [judge(made, facts), *(judge(made, later) for later in waited(made, facts))]
         return min(found, key=lambda judgement: judgement.outcome)
 
     def steal(self, signers: frozenset[str], place: Place, sats: int) -> bool:
-        """One payment by these honest nodes and all stolen ones; each books it, if all of them sign."""
+        """Try one payment with these honest nodes and all stolen ones. Book it at each only if all sign."""
         self.number += 1
         if len(signers | self.stolen) < self.t:
             return False
@@ -118,18 +120,18 @@ CLUSTERS = [(3, 2, 1), (5, 3, 1), (5, 3, 2), (7, 4, 1), (7, 5, 2)]
 def test_rotating_quorums_reach_the_bound_and_never_pass_it(n: int, t: int, f: int, g: int) -> None:
     made = limited(g, f)
     roles = [f"node-{number}" for number in range(n)]
-    house = House.of(dict.fromkeys(roles, made), t, roles[:f])
-    part = node_part(g, made, house.wallet)
-    bound = part * (n - f) // (t - f)  # the integer part of what the nodes' parts come to
+    cluster = Cluster.of(dict.fromkeys(roles, made), t, roles[:f])
+    part = node_part(g, made, cluster.wallet)
+    bound = part * (n - f) // (t - f)  # the sum of the nodes' shares, rounded down
     total, arcs = rotate([part] * (n - f), t - f)
     assert total == bound <= g
     assert g - bound <= (n - f) // (t - f) + 1
     honest = roles[f:]
     for who, sats in arcs:
-        assert house.steal(frozenset(honest[signer] for signer in who), STRANGER, sats)
-    # Nothing is left: not even the smallest payment that is no dust, by any quorum.
+        assert cluster.steal(frozenset(honest[signer] for signer in who), STRANGER, sats)
+    # No quorum can make even the smallest non-dust payment now.
     for group in combinations(honest, t - f):
-        assert not house.steal(frozenset(group), STRANGER, STRANGER.least_sats)
+        assert not cluster.steal(frozenset(group), STRANGER, STRANGER.least_sats)
     found = survey(dict.fromkeys(roles, made), threshold=t, now_ms=NOW_MS, stolen=[roles[:f]])
     assert [(loss.sats, loss.exact) for loss in found.losses] == [(bound, True)] * 2
 
@@ -141,12 +143,12 @@ def test_no_attack_passes_the_bound(data: st.DataObject) -> None:
     g = data.draw(st.integers(2_000, 20_000))
     made = limited(g, f)
     roles = [f"node-{number}" for number in range(n)]
-    house = House.of(dict.fromkeys(roles, made), t, roles[:f])
+    cluster = Cluster.of(dict.fromkeys(roles, made), t, roles[:f])
     gone = 0
     for _ in range(data.draw(st.integers(1, 25))):
         group = data.draw(st.sets(st.sampled_from(roles[f:]), min_size=1, max_size=n - f))
         sats = data.draw(st.integers(330, g))
-        gone += sats if house.steal(frozenset(group), STRANGER, sats) else 0
+        gone += sats if cluster.steal(frozenset(group), STRANGER, sats) else 0
     assert gone <= g
 
 
@@ -159,7 +161,7 @@ def smaller(rule: Velocity, by: int) -> Velocity:
 
 
 def shrunk(made: Profile, by: int) -> Profile:
-    """The same profile with limits over time that are so many times smaller, so that a search ends."""
+    """Return the profile with its velocity limits scaled down, so that an exhaustive search ends."""
 
     def clauses(found: tuple[Clause, ...]) -> tuple[Clause, ...]:
         return tuple(
@@ -175,22 +177,22 @@ def shrunk(made: Profile, by: int) -> Profile:
 
 
 class Search:
-    """Every attack at one moment, by depth first; what nodes said in the same state is not asked twice."""
+    """A depth-first search of all attacks at one instant, with judgements cached by state."""
 
-    def __init__(self, house: House, places: Sequence[Place], amounts: Sequence[int]) -> None:
-        self.house, self.places, self.amounts = house, places, amounts
+    def __init__(self, cluster: Cluster, places: Sequence[Place], amounts: Sequence[int]) -> None:
+        self.cluster, self.places, self.amounts = cluster, places, amounts
         self.best: dict[tuple[object, ...], int] = {}
         self.said: dict[tuple[object, ...], tuple[bool, Book, object]] = {}
-        roles = sorted(house.books)
+        roles = sorted(cluster.books)
         self.groups = [frozenset(g) for size in range(1, len(roles) + 1) for g in combinations(roles, size)]
-        self.digests = {role: member.digest for role, member in house.members.items()}
-        rules = [rule for member in house.members.values() for rule in member.profile.velocity or ()]
+        self.digests = {role: member.digest for role, member in cluster.members.items()}
+        rules = [rule for member in cluster.members.values() for rule in member.profile.velocity or ()]
         self.by_recipient = any(rule.per is not None for rule in rules)
 
     def state(self, role: str, book: Book) -> tuple[object, ...]:
-        """All that a judge at one moment can tell books apart by: how many payments, and of how much.
+        """Return all that distinguishes the books at one instant: payment counts and totals.
 
-        What each recipient got counts too, where some limit is per recipient.
+        If any limit is per recipient, each recipient's total is included.
         """
         usage = book.usage(0)
         paid = [entry.booking.payments for entry in book.entries] if self.by_recipient else []
@@ -199,9 +201,9 @@ class Search:
     def word(self, role: str, book: Book, place: Place, sats: int) -> tuple[bool, Book, object]:
         key = (self.state(role, book), place, sats)
         if key not in self.said:
-            self.house.books[role] = book
-            self.house.number += 1
-            said = self.house.said(role, place, sats)
+            self.cluster.books[role] = book
+            self.cluster.number += 1
+            said = self.cluster.said(role, place, sats)
             after = book if said.booking is None else book.with_booking(said.booking)
             self.said[key] = said.outcome is Outcome.APPROVE, after, said.conditions
         return self.said[key]
@@ -217,10 +219,10 @@ class Search:
             for sats in self.amounts:
                 words = {role: self.word(role, book, place, sats) for role, book in books.items()}
                 for group in self.groups:
-                    quorum = group | self.house.stolen
-                    if len(quorum) < self.house.t or not all(words[role][0] for role in group):
+                    quorum = group | self.cluster.stolen
+                    if len(quorum) < self.cluster.t or not all(words[role][0] for role in group):
                         continue
-                    if all(satisfied(words[r][2], quorum, self.digests, self.house.stolen) for r in group):  # type: ignore[arg-type]
+                    if all(satisfied(words[r][2], quorum, self.digests, self.cluster.stolen) for r in group):  # type: ignore[arg-type]
                         yield sats, {**books, **{role: words[role][1] for role in group}}
 
 
@@ -233,16 +235,19 @@ def loaded(names: Sequence[str], folder: str) -> dict[str, Profile]:
 @pytest.mark.parametrize(("names", "folder", "t", "by"), [(*SHIPPED[0], 10), (*SHIPPED[1], 20)])
 def test_the_worst_case_is_what_a_search_finds(names: Sequence[str], folder: str, t: int, by: int) -> None:
     profiles = {role: shrunk(made, by) for role, made in loaded(names, folder).items()}
-    house = House.of(profiles, t, ())
+    cluster = Cluster.of(profiles, t, ())
     places = places_of(profiles.values())[0]
     nows, _ = circumstances_of(profiles.values(), NOW_MS)
-    thefts = Thefts(tuple(house.members.values()), house.wallet, places, nows)
+    thefts = Thefts(tuple(cluster.members.values()), cluster.wallet, places, nows)
     cuts = {
-        cut for m in house.members.values() for cut in thresholds(m.profile, house.wallet) if cut >= 10_000
+        cut
+        for m in cluster.members.values()
+        for cut in thresholds(m.profile, cluster.wallet)
+        if cut >= 10_000
     }
     largest = max(cuts)
     for stolen in names:
-        # One hour is so short that all happens at one moment.
+        # The window is only an hour, so everything happens at one instant.
         loss = thefts.worst(frozenset({stolen}), Rolling(HOUR_MS))
         step = math.gcd(
             *(part.sats // part.payments for part in loss.plan), *(p.sats for p in loss.plan), largest
@@ -250,7 +255,7 @@ def test_the_worst_case_is_what_a_search_finds(names: Sequence[str], folder: str
         amounts = sorted({step, *(cut for cut in cuts if cut % step == 0)})
         found = 0
         for now in nows:
-            one = House.of(profiles, t, (stolen,))
+            one = Cluster.of(profiles, t, (stolen,))
             one.now, one.now_ms = now, now.now_ms
             willing = [place for place in places if not place.own]
             found = max(found, Search(one, willing, amounts).most(dict(one.books)))
@@ -258,14 +263,14 @@ def test_the_worst_case_is_what_a_search_finds(names: Sequence[str], folder: str
 
 
 def replay(profiles: Mapping[str, Profile], t: int, loss: Loss, hours: int) -> int:
-    """Carry out a plan: whatever is refused now is tried again an hour later, to the end of the window."""
+    """Replay a plan, retrying refused payments every hour until the window ends."""
     nows, _ = circumstances_of(profiles.values(), NOW_MS)
     return max(_replay(profiles, t, loss, hours, now) for now in nows)
 
 
 def _replay(profiles: Mapping[str, Profile], t: int, loss: Loss, hours: int, now: Circumstance) -> int:
-    house = House.of(profiles, t, loss.stolen)
-    house.now, house.now_ms = now, now.now_ms
+    cluster = Cluster.of(profiles, t, loss.stolen)
+    cluster.now, cluster.now_ms = now, now.now_ms
     by_name = {place.name: place for place in places_of(profiles.values())[0]}
     waiting = [
         (frozenset(part.signers), by_name[part.place], sats)
@@ -276,12 +281,12 @@ def _replay(profiles: Mapping[str, Profile], t: int, loss: Loss, hours: int, now
     for _ in range(hours):
         left = []
         for payment in waiting:
-            if house.steal(*payment):
+            if cluster.steal(*payment):
                 gone += payment[2]
             else:
                 left.append(payment)
         waiting = left
-        house.now_ms += HOUR_MS
+        cluster.now_ms += HOUR_MS
     return gone
 
 
@@ -293,7 +298,7 @@ def _amounts(sats: int, payments: int) -> list[int]:
 @pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t"), SHIPPED if ALL else SHIPPED[:1])
 def test_a_thief_reaches_the_worst_case_of_a_day(names: Sequence[str], folder: str, t: int) -> None:
-    """The company's takes long; a search checks its worst case above."""
+    """The enterprise set is too slow for this; the search above checks its worst case."""
     profiles = loaded(names, folder)
     found = survey(profiles, threshold=t, now_ms=NOW_MS)
     for loss in found.losses:
@@ -301,7 +306,7 @@ def test_a_thief_reaches_the_worst_case_of_a_day(names: Sequence[str], folder: s
             assert replay(profiles, t, loss, 24) == loss.sats, loss
 
 
-# What bounds it besides sums.
+# Limits other than amounts.
 
 
 def test_counts_and_single_payments_bound_it() -> None:
@@ -329,7 +334,7 @@ def test_a_demanded_role_bounds_it() -> None:
     made = dict.fromkeys(("a", "b", "c"), profile(f"{text}    quorum: {{roles: [a]}}\n"))
     found = survey(made, threshold=2, now_ms=NOW_MS)
     by_stolen = {loss.stolen: loss.sats for loss in found.losses if not loss.place}
-    # Node a must sign: where it is honest, its part is all there is; where it is stolen, both others have theirs.
+    # Node a must sign. If it is honest, only its share can be spent; if it is stolen, both others' shares can.
     assert by_stolen == {("a",): 100_000_000, ("b",): 50_000_000, ("c",): 50_000_000}
 
 
@@ -353,7 +358,7 @@ def test_a_tier_that_stops_fitting_lets_a_later_one_decide() -> None:
     text += "  - {name: later, when: {pays_only: anyone, sent_up_to: 1_000_000sat}, then: approve}\n"
     worst = survey(dict.fromkeys(("a", "b", "c"), profile(text)), threshold=2, now_ms=NOW_MS).worst()
     assert worst is not None
-    assert worst.sats == 100_000_000  # not 20_000_000: what the first tier leaves, the later one takes
+    assert worst.sats == 100_000_000  # not 20_000_000: the later tier allows what the first does not
 
 
 def test_a_wait_that_nobody_cancels_is_no_yes() -> None:

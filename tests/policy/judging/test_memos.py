@@ -1,4 +1,4 @@
-"""A payee who wants a memo: `memo` lets data without money pass beside a payment, and nothing else."""
+"""`memo` allows a zero-value data output next to a payment, and nothing else."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ ALONE = spend(outputs=(output(0, 0, OP_RETURN, address=None, script_type="nullda
 
 
 def to(script: bytes) -> tuple[SpendOutput, ...]:
-    """A payment to a script, with change and a memo."""
+    """Return a payment to a script, with change and a memo."""
     return (output(script=script), *data(0)[1:])
 
 
 def beside(script: bytes, since_ms: int = 0) -> Facts:
-    """Such a payment; what stands in a list has done so since then."""
+    """Return the facts of such a payment, with the given listing time for listed scripts."""
     listed = dict.fromkeys(profile(LISTED).listed_scripts, since_ms)
     return facts(spend(outputs=to(script)), listed_since_ms=listed)
 
@@ -54,7 +54,7 @@ def test_it_lets_data_pass_beside_a_payment_and_nothing_else(text: str, given: F
 
 
 def test_no_policy_of_before_lets_more_pass() -> None:
-    """The very script that a profile names is no other; and who called a list `memo` keeps it."""
+    """A named script still matches only itself, and an existing list called `memo` keeps its meaning."""
     named = PROFILE.replace("[friends, own]", "[friends, own, 'script:6a']")
     assert judge(profile(named), facts(spend(outputs=data(0)))).outcome is Outcome.REFUSE
     called = WITH_MEMO.replace("friends: [FRIEND]", "friends: [FRIEND]\n  memo: [STRANGER]")

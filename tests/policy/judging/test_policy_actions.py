@@ -1,4 +1,4 @@
-"""What a tier leads to: asking, waiting, grants, freezes, notices, and the demands on the quorum."""
+"""Tier actions: approvals, delays, grants, freezes, notifications and quorum requirements."""
 
 from __future__ import annotations
 
@@ -202,13 +202,13 @@ def test_asking_and_waiting_stand_together() -> None:
     assert said(both, replace(WAITED, owner_said=YES)).outcome is Outcome.APPROVE
 
 
-# Grants, next to the other actions.
+# Grants combined with other actions.
 
 GRANTED = facts(wallet=wallet(roles=ROLES, me="home"), grants=(GRANT,))
 
 
 def test_a_grant_answers_for_the_owner_and_for_nobody_else() -> None:
-    """Or the owner could give, all alone, what the tier demands of two treasurers."""
+    """Otherwise the owner alone could replace the two treasurers that the tier requires."""
     assert said("ask", GRANTED).outcome is Outcome.APPROVE
     both = "{ask: {owner: true, people: {treasurer: 1}}}"
     assert codes(both, GRANTED) == ("policy-ask-people",)
@@ -230,7 +230,7 @@ def test_a_tier_may_demand_a_grant_and_a_yes() -> None:
     assert said("{grant: true, wait: {delay: 1h}}", GRANTED).outcome is Outcome.WAIT
 
 
-# Freezing, and telling the owner.
+# Freezes and notifications.
 
 
 def test_what_freezes_a_wallet_refuses_too() -> None:
@@ -325,7 +325,7 @@ def test_demands_together_are_all_of_them() -> None:
     ],
 )
 def test_each_demand_of_a_tier_is_told(demands: str, expected: Conditions) -> None:
-    """Never fewer nodes than t, whatever a tier says."""
+    """A tier can never lower the number of signers below t."""
     given = facts(wallet=wallet(roles=ROLES, me="home"))
     assert judge(profile(f"{PROFILE}    quorum: {demands}\n"), given).conditions == expected
     assert judge(profile(), given).conditions == Conditions(2)

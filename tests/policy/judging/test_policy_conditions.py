@@ -1,4 +1,4 @@
-"""Every condition of the language, from its table: where it may stand, what it changes there, and when it is unsure."""
+"""Every registered condition: where it is allowed, its effect there, and when it is undecidable."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def clause(key: str, value: str = "") -> Clause:
 
 
 def holds(key: str, given: Facts, value: str = "") -> bool | None:
-    """What the condition itself says."""
+    """Evaluate one condition on its own."""
     text = tier(f"when: {{{key}: {value or TOLD[key].value}}}\n    then: approve")
     return said_of(profile(text).tiers[0].clauses[0], profile(text), given).holds
 
@@ -70,7 +70,7 @@ def undecided(key: str) -> Facts:
 
 
 def test_every_condition_has_its_cases() -> None:
-    """A new key without facts that flip it fails here."""
+    """Fail for a new condition that has no facts to make it true and false."""
     assert list(TOLD) == KEYS
     assert all(condition.places <= {WHEN, LIMITS} for condition in CONDITIONS.values())
     assert {condition.tag for condition in CONDITIONS.values()} < {tag.name for tag in TAGS}
@@ -94,7 +94,7 @@ def test_its_example_loads_and_it_is_as_narrow_as_itself(key: str) -> None:
     assert CONDITIONS[key].narrower(made.value, made.value)
 
 
-# Where a condition stands, it changes the verdict.
+# A condition affects the verdict in every section that allows it.
 
 
 @pytest.mark.parametrize("key", KEYS)
@@ -148,13 +148,13 @@ def test_as_the_limit_of_a_tier(key: str) -> None:
         assert tag in judge(made, told.undecided).codes
 
 
-# What cannot be decided.
+# Undecidable conditions.
 
 
 @pytest.mark.parametrize("then", ["ask", "refuse", "grant", "freeze", "{wait: {delay: 1h}}"])
 @pytest.mark.parametrize("key", OPEN)
 def test_a_tier_that_cannot_be_decided_is_not_slipped_past(key: str, then: str) -> None:
-    """Or a clock in doubt, or a source that is not there, would make the tier after it approve."""
+    """Otherwise an untrusted clock or a missing backend would let the next tier approve."""
     told = TOLD[key]
     text = tier(f"when: {{{key}: {told.value}}}\n    then: {then}") + f"  {ANYONE}\n"
     strict, unsure = judge(profile(text), told.holds), judge(profile(text), undecided(key))
@@ -195,11 +195,11 @@ def test_a_condition_that_fails_is_undecided(key: str) -> None:
     assert "hostile" not in said.text
 
 
-# What each of them means where that is easily got wrong.
+# Edge cases of single conditions.
 
 
 def bumped(*coins: int, fee: int = 1_000, paid: int = 500_000, script: bytes = FRIEND) -> Facts:
-    """A spend of these coins that pays the friend."""
+    """Return a spend of these coins that pays the friend."""
     inputs = tuple(coin(number) for number in coins)
     left = 1_000_000 * len(coins) - paid - fee
     return facts(spend(inputs=inputs, fee_sats=fee, outputs=(output(0, paid, script), change(amount=left))))
@@ -216,7 +216,7 @@ def test_a_bump_uses_all_coins_of_what_it_replaces_and_pays_more() -> None:
 
 
 def test_what_others_signed_vouches_for_nothing() -> None:
-    """It counts, but this node neither paid its payee nor agreed to what would replace it."""
+    """Such a spend counts in budgets, but not for `paid_before` or `bump`."""
     theirs = replace(SIGNED, by_others=True)
     assert holds("bump", replace(bumped(0), book=book(theirs))) is False
     assert holds("paid_before", replace(bumped(1), book=book(theirs))) is False
@@ -296,7 +296,7 @@ def test_a_clock_in_doubt_makes_nothing_fresh_nor_old() -> None:
     assert holds("tip_within", unsure) is None
     assert holds("coin_age", unsure) is None
     full = replace(unsure, book=book(booked()))
-    assert holds("velocity", full) is None, "there may be room by now"
+    assert holds("velocity", full) is None, "budget may be free by now"
     assert holds("velocity", unsure) is True
 
 
@@ -314,7 +314,7 @@ def test_a_yes_of_whoever_asks_never_counts() -> None:
     twice = replace(ASKED, people=(bob, bob))
     assert holds("approved_by", twice, "{treasurer: 2}") is False, "one person is one"
     both = replace(ASKED, people=(bob, replace(bob, yes=False)))
-    assert holds("approved_by", both) is False, "a no stands"
+    assert holds("approved_by", both) is False, "a rejection counts"
 
 
 def test_coins_are_known_by_outpoint_and_by_address() -> None:

@@ -1,4 +1,4 @@
-"""Grants: a yes given once, up to a sum, a number of payments and a date, and never a satoshi beyond."""
+"""Grants cover spends up to an amount, a number of payments and a date, and never a satoshi more."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def under(*grants: Grant, **changes: object) -> Facts:
 
 
 def used(amounts: tuple[int, ...], grant_id: bytes = GRANT_ID) -> Book:
-    """A book of signed spends of one grant, each with its own coin."""
+    """Return a book of spends signed under one grant, each with its own coin."""
     return Book.of(
         Booking(
             bytes([50 + i]) * 32,
@@ -201,7 +201,7 @@ class TestSum:
 
     @pytest.mark.parametrize("signed_under", [b"", b"\x5c" * 32])
     def test_a_spend_that_was_signed_otherwise_is_not_covered(self, signed_under: bytes) -> None:
-        """It is booked already, so it would use up nothing, and one a thousand times the grant would pass."""
+        """A booked spend is not charged again, so even one a thousand times the grant would pass."""
         made = under(grant(sum_sats=500))
         earlier = replace(made.booking(NOW_MS - HOUR), grant=signed_under)
         assert codes(replace(made, book=Book.of([earlier]))) == ("policy-grant",)
@@ -215,7 +215,7 @@ class TestSum:
         made = under(grant(sum_sats=600_000, payments=1), spend=dearer, spend_id=b"\x08" * 32, book=book)
         assert said(made).outcome is Outcome.APPROVE
         assert codes(replace(made, grants=(grant(sum_sats=599_999, payments=1),))) == ("policy-grant-sum",)
-        # The original is no cheaper for having been replaced: with both booked, the larger stays used.
+        # With both the original and its replacement booked, the larger one counts.
         both = book.with_booking(said(made).booking or pytest.fail("not approved"))
         third = spend(inputs=(coin(3),), outputs=(output(amount=400_000), change(amount=599_000)))
         after = under(grant(payments=2), spend=third, spend_id=b"\x09" * 32, book=both)
@@ -310,7 +310,7 @@ TRY = st.tuples(
 
 
 def most(booked: list[tuple[int, frozenset[int]]], worth: Callable[[int], int]) -> int:
-    """The most that can confirm together: over all sets of spends that share no coin."""
+    """Return the largest total over all sets of spends that share no coin."""
     best = 0
     for size in range(1, len(booked) + 1):
         for some in combinations(booked, size):
@@ -324,7 +324,7 @@ def most(booked: list[tuple[int, frozenset[int]]], worth: Callable[[int], int]) 
 def test_whatever_confirms_is_within_the_grant(
     tries: list[tuple[int, frozenset[int], int]], units: int, payments: int, whole: bool
 ) -> None:
-    """Replacements and all: no set of spends signed under a grant that can all confirm is above it, or above N."""
+    """Even with replacements, no set of granted spends that can all confirm exceeds the grant's amount or count."""
     made = grant(sum_sats=units * 100_000, payments=payments, must_sign="home" if whole else "")
     share = share_of(made, profile(evil=1), wallet())
     book, booked = Book(), []

@@ -1,4 +1,4 @@
-"""Intents: where a profile demands one, a spend is exactly what one device signed that it would ask, once."""
+"""If a profile requires intents, each spend must exactly match one unused, signed intent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The judgement as a whole: fail-closed, what a yes answers, the order of rules, overlays, budgets, and the words."""
+"""The whole judgement: failing closed, the scope of approvals, rule order, `extends`, budgets and reason texts."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def test_the_first_tier_that_fits_decides() -> None:
 
 
 def broken_clause(key: str) -> tuple[Clause, ...]:
-    """A clause whose check raises: a value of the wrong kind, which no file can bring about."""
+    """Return a clause whose check raises, using a value type that no file can produce."""
     return (Clause(key, Destinations(frozenset()), 7),)
 
 
@@ -128,7 +128,7 @@ def test_what_cannot_be_decided_fails_closed() -> None:
     assert judge(replace(profile(), tiers=tiers), facts()).codes == ("policy-tier-sent",)
     limited = tuple(replace(tier, limits=broken_clause("sent_up_to")) for tier in profile().tiers)
     assert judge(replace(profile(), tiers=limited), facts()).codes == ("policy-tier-sent",)
-    # A deny rule of which one part surely does not hold is decided, whatever the other part is.
+    # One false condition decides a deny rule, even if the others are undecidable.
     sure = (Clause("total_above", 10**9, 8), *broken_clause("sent_above"))
     assert judge(replace(profile(), deny=(Deny("d", sure, 7),)), facts()).outcome is Outcome.APPROVE
     odd_wallet = judge(profile(LIMITED), facts(wallet=wallet(n=1, t=2)))
@@ -154,7 +154,7 @@ def test_a_spend_that_pays_nobody_needs_own() -> None:
 
 @pytest.mark.parametrize("bare", [b"\x21\x02" + b"\x79" * 32 + b"\xac", b"\x51", b"\x00\x14"])
 def test_a_deny_of_anyone_is_not_slipped_by_a_script_without_an_address(bare: bytes) -> None:
-    """What is undecidable for a tier does not fit; for a deny rule it holds."""
+    """An undecidable condition fails a tier but triggers a deny rule."""
     text = PROFILE.replace("{pays_only: [friends, own]}", "{sent_up_to: 1btc}") + (
         "deny:\n  - name: caution\n    when: {pays_any: anyone, sent_above: 400_000sat}\n"
     )
@@ -192,7 +192,9 @@ def test_part_of_the_wallets_limit(n: int, t: int, written: int | None, f: int, 
      ("leaves: [heirs]\n", 0, 33), ("leaves: [other]\n", 1, 50)],
 )  # fmt: skip
 def test_a_leaf_that_needs_fewer_nodes_makes_the_part_smaller(named: str, f: int, part: int) -> None:
-    """Only where this profile lets it be used: what one node signs alone is counted by one node alone."""
+    """This applies only if the profile allows the leaf. A spend that one node signs alone is counted by that
+    node alone.
+    """
     made = profile(re.sub(r"leaves: .*\n", named, PROFILE))
     leafy = replace(wallet(n=3, t=2), leaves=(("solo", 1), ("pair", 2), ("heirs", 0)))
     assert (evil_nodes(made, leafy), node_part(100, made, leafy)) == (f, part)
@@ -209,7 +211,7 @@ def test_a_payment_above_the_part_says_that_waiting_is_no_use() -> None:
     assert "waiting does not help" in reason.text
 
 
-def test_a_full_window_says_when_there_is_room() -> None:
+def test_a_full_window_says_when_budget_frees_up() -> None:
     book = Book().with_booking(
         Booking(b"\x01" * 32, NOW_MS - DAY // 2, 600_000, (OutPoint(b"\x44" * 32, 0),))
     )
@@ -243,7 +245,7 @@ def test_a_recovered_node_signs_nothing_that_has_a_budget() -> None:
     assert judge(profile(LIMITED), later).outcome is Outcome.APPROVE
 
 
-# Words.
+# Reason texts.
 
 
 def test_what_the_owner_is_asked() -> None:
@@ -330,7 +332,7 @@ FLIPS: dict[str, tuple[str, Facts]] = {
 
 
 def with_setting(key: str, value: str) -> str:
-    """The usual profile with one setting written."""
+    """Return the default profile with one setting added."""
     group, name = key.rsplit(".", 1)
     if group == "limits.amount":
         sent = value if name == "sent" else "unlimited"
@@ -354,7 +356,7 @@ def test_every_setting_changes_a_verdict(key: str) -> None:
     assert judge(profile(in_overlay, PROFILE), given).codes == found.codes
 
 
-# What breaks.
+# Rules that raise.
 
 
 USES_ALL = profile(
@@ -387,7 +389,7 @@ def test_the_profile_that_uses_every_fact_approves() -> None:
 @pytest.mark.parametrize("name", Facts.__struct_fields__)
 def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
     change_: dict[str, Any] = {name: Broken()}
-    if name in {"lockups", "open_swaps"}:  # only a swap rests on these
+    if name in {"lockups", "open_swaps"}:  # only swap rules use these facts
         assert judge(profile(SWAPS), replace(GOOD, **change_)).outcome is Outcome.REFUSE
         return
     broken = replace(ALL_KNOWN, **change_)
@@ -412,7 +414,7 @@ def test_a_rule_that_raises_refuses_citing_itself() -> None:
     broken: dict[str, Any] = {name: Broken() for name in Facts.__struct_fields__}
     found = judge(profile(text), Facts(**broken))
     assert found.outcome is Outcome.REFUSE
-    # The first looks at no fact, the second only whether there is an intent.
+    # The first uses no facts, and the second only checks that an intent exists.
     silent = {"policy-receive-only", "policy-intent"}
     assert {tag.name for tag in RULES} - silent <= set(found.codes)
     assert {reason.text for reason in found.reasons if reason.tag == "policy-sums"} == {
@@ -421,7 +423,7 @@ def test_a_rule_that_raises_refuses_citing_itself() -> None:
 
 
 def test_what_the_owner_is_asked_cannot_be_said() -> None:
-    """Then nobody is asked, and the outcome is a refusal."""
+    """In that case nobody is asked, and the spend is refused."""
     odd = facts(spend(outputs=(output(index=0), change(address=None, script_pubkey="no bytes"))))
     nameless = replace(odd, spend=replace(odd.spend, network=None))  # type: ignore[arg-type]
     found = judge(profile(then("ask")), nameless)
@@ -479,7 +481,7 @@ def test_an_overlay_knows_the_lists_coins_zone_and_evil_nodes_of_its_base() -> N
     mine = profile(overlay("coins: {frozen: [own/0/0]}\n"), base)
     assert judge(mine, facts()).codes == ("policy-coin-frozen",)
     assert judge(mine, facts(spend(inputs=(coin(9),)))).codes == ("policy-coin-frozen",)
-    # Its own number of evil nodes decides its own windows.
+    # Each layer's windows use that layer's `evil_nodes`.
     window = "limits: {velocity: [{window: 24h, sum: 1_002_000sat}]}\n"
     assert judge(profile(overlay(window), base), facts()).outcome is Outcome.APPROVE
     assert codes(overlay("evil_nodes: 1\n" + window.replace("1_002", "1_001")), facts(), base) == (
@@ -497,12 +499,12 @@ def test_a_reason_of_the_base_says_so() -> None:
 
 
 def test_two_layers_never_use_two_grants_at_once() -> None:
-    """A spend is booked under one; the other would never be used up."""
+    """A spend is booked under one grant, so the other would never be charged."""
     first = replace(GRANT, must_sign="", payments=10)
     other = replace(first, id=b"\x5b" * 32)
     given = facts(wallet=wallet(roles=ROLES), grants=(first, other), book=used(160_000))
     tiers = "tiers:\n  - {name: all, when: {pays_only: anyone}, then: grant}\n"
-    # The base's part of the first grant is too small by now, and the overlay's is not.
+    # The base's share of the first grant is now too small, but the overlay's is not.
     found = judge(profile(overlay("evil_nodes: 0\n" + tiers), then("grant")), given)
     assert found.codes == ("policy-grant",)
     assert "two different grants" in found.reasons[0].text

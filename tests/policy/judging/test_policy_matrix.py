@@ -1,6 +1,7 @@
-"""What each shipped profile says of twelve amounts, to a listed payee and to a stranger, fresh and after some spending.
+"""Each example policy's verdict on twelve amounts, to listed and unlisted payees, with and without earlier
+spends.
 
-The tables are written by hand: an outcome, and the tag of the first reason, without `policy-`.
+The tables are not generated. Each cell has the outcome and the first reason's tag, without `policy-`.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ NOT_LISTED = "refuse destination"
 
 
 def paying(role: str, sats: int, script: bytes, spent: tuple[Booking, ...]) -> Facts:
-    """A node of the wallet is asked to pay so much; what a device must have meant, it meant."""
+    """Return the facts of a request for this amount, with a matching intent."""
     roles = ENTERPRISE if role in ENTERPRISE else PERSONAL
     inputs = (coin(0, amount_sats=sats + BTC + FEE_SATS),)
     made = spend(inputs=inputs, outputs=(output(0, sats, script), change(1, BTC)), fee_sats=FEE_SATS)
@@ -59,13 +60,13 @@ def paying(role: str, sats: int, script: bytes, spent: tuple[Booking, ...]) -> F
 
 
 def said(role: str, sats: int, script: bytes, spent: tuple[Booking, ...]) -> str:
-    """The outcome and the first tag."""
+    """Return the outcome and the first tag."""
     found = judge(shipped(file_of(role)), paying(role, sats, script, spent))
     return f"{found.outcome.name.lower()} {found.codes[0].removeprefix('policy-')}"
 
 
 def earlier(*spends: tuple[int, int], by: str = "desk", first: int = 64) -> tuple[Booking, ...]:
-    """Spends that the node signed: how many minutes ago, and how much left."""
+    """Return earlier signed spends, given their age in minutes and their amount."""
     return tuple(
         replace(booked(number, leaving_sats=sats, initiator=by), at_ms=NOON_MS - minutes * 60_000)
         for number, (minutes, sats) in enumerate(spends, first)
@@ -78,9 +79,9 @@ ENTERPRISE_SPENT = (
     *earlier(*[(30, 75_000_000)] * 6),
     *earlier((5 * 60, 450_000_000), by="desk-2", first=128),
 )
-"""Six of 0.75 BTC within the hour by this desk, 4.5 BTC this morning by another."""
+"""Six of 0.75 BTC within the hour by this client, and 4.5 BTC this morning by another."""
 
-# What the three nodes of the personal set say: home, phone, offline.
+# The verdicts of the personal set: home, phone, offline.
 
 PERSONAL_LISTED_FRESH = """
             999  refuse fee-share     refuse fee-share     refuse dust
@@ -142,7 +143,7 @@ PERSONAL_STRANGER_SPENT = """
  30_000_000_000  refuse destination   refuse deny          refuse velocity-count
 """
 
-# What the five of the enterprise say: treasury, operations, security, audit, cold.
+# The verdicts of the enterprise set: treasury, operations, security, audit, cold.
 
 ENTERPRISE_LISTED_FRESH = """
          49_999  refuse fee-share     refuse fee-share     refuse fee-share     refuse fee-share     refuse fee-share
@@ -188,14 +189,14 @@ ENTERPRISE_STRANGER = """
   1_000_000_001  refuse destination   refuse destination   refuse destination   refuse destination   refuse destination
 300_000_000_000  refuse destination   refuse destination   refuse destination   refuse destination   refuse destination
 """
-"""Fresh or not: a stranger is a stranger."""
+"""The verdicts for an unlisted payee, which do not depend on earlier spends."""
 
 
 Row = tuple[int, tuple[str, ...]]
 
 
 def rows(table: str) -> list[Row]:
-    """The amount and each node's word of every line."""
+    """Parse each table row into its amount and each node's verdict."""
     found = []
     for line in table.strip().splitlines():
         amount, *words = line.split()

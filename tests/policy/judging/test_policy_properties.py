@@ -1,4 +1,4 @@
-"""What holds for every profile and all facts: the lattice, totality, and that stricter or unknown is never milder."""
+"""Properties of all profiles and facts: judging is total, and stricter rules or fewer facts never approve more."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_total_deterministic_and_one_line_per_reason(made: Profile, given_facts:
 
 
 def milder(after: Judgement, before: Judgement) -> bool:
-    """Whether the second judgement lets pass what the first did not, or asks less of the quorum."""
+    """Return True if the second judgement is more permissive than the first, in outcome or quorum requirements."""
     demands = after.conditions.with_these(before.conditions)
     weaker = (
         before.outcome is not Outcome.REFUSE
@@ -84,7 +84,7 @@ def test_a_stricter_profile_never_approves_more(data: st.DataObject) -> None:
 
 @given(profiles(), any_facts(sane_spends()), st.data())
 def test_less_knowledge_is_never_milder(made: Profile, known: Facts, data: st.DataObject) -> None:
-    """What cannot be decided counts as whatever is stricter: of a deny rule, of a tier, of its limits."""
+    """An undecidable deny rule, tier or tier limit always resolves to the stricter result."""
     doubt = None if known.clock is None else ClockReading(known.clock.now_ms, in_doubt=True)
     less = [
         replace(known, chain=None),
@@ -146,7 +146,7 @@ def test_an_approval_skips_no_rule_whoever_says_yes(made: Profile, given_facts: 
 
 
 def _whole(given_facts: Facts) -> bool:
-    """Whether the rules can run on the facts without raising; if one raises, that is a refusal (tested elsewhere)."""
+    """Return True if the rules run on these facts without raising. Rules that raise are tested elsewhere."""
     try:
         given_facts.booking(0)
     except ValueError:
@@ -156,7 +156,7 @@ def _whole(given_facts: Facts) -> bool:
 
 @given(profiles(), any_facts(sane_spends()))
 def test_a_yes_answers_only_the_question(made: Profile, given_facts: Facts) -> None:
-    """With the owner's yes nothing else is milder, and with the owner's no nothing passes."""
+    """The owner's approval relaxes no other rule, and the owner's rejection refuses everything."""
     without = judge(made, replace(given_facts, owner_said=None))
     with_yes = judge(made, given_facts)
     if without.outcome is Outcome.REFUSE or not without.asks_owner:

@@ -1,4 +1,4 @@
-"""The parts for bad days: the rescue that a freeze leaves open, how long others may freeze, how often nodes drill."""
+"""The emergency sections of a profile: the rescue, the limit on freezes by others, and drills."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 
 
 def sweep(fee_sats: int = 1_000, **more: object) -> Facts:
-    """Everything to the rescue, while the wallet is frozen."""
+    """Return a spend of all funds to the rescue address, while the wallet is frozen."""
     made = spend(outputs=(output(0, 1_000_000 - fee_sats, STRANGER),), fee_sats=fee_sats)
     return facts(made, frozen="eva froze it", **more)
 
@@ -54,7 +54,7 @@ def said(text: str, given_facts: Facts, base: str = "") -> tuple[Outcome, tuple[
     return found.outcome, found.codes
 
 
-# What goes through while frozen, and what does not.
+# What a freeze allows and refuses.
 
 
 def test_a_rescue_goes_through_a_freeze_with_the_owners_yes() -> None:
@@ -149,7 +149,7 @@ def test_what_a_tier_lets_pass_it_still_does() -> None:
     assert said(text, thawed)[0] is Outcome.APPROVE
 
 
-# One file over another.
+# Extending profiles.
 
 
 def test_an_overlay_may_narrow_the_rescue_and_never_add_one() -> None:
@@ -164,7 +164,7 @@ def test_an_overlay_may_narrow_the_rescue_and_never_add_one() -> None:
         profile(cheap, PROFILE)
 
 
-# What does not load.
+# Invalid files.
 
 
 @pytest.mark.parametrize(
@@ -188,7 +188,7 @@ def test_what_does_not_load(line: str, why: str) -> None:
         profile(f"{PROFILE}{line}\n")
 
 
-# Which way a change goes.
+# Tighter and looser changes.
 
 
 CHANGES = {
@@ -262,7 +262,7 @@ def test_what_is_called_tighter_never_lets_more_through(
         assert not approves_more(before, after), compare(old, new).changes
 
 
-# In words.
+# Explanations.
 
 
 def test_it_is_told_in_words() -> None:

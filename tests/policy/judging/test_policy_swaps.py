@@ -1,4 +1,4 @@
-"""Invoices in a policy: payees, heights, refunds, and what the commands about profiles make of them."""
+"""Lightning invoices in a policy: payees, heights, refunds, and their handling by the policy tools."""
 
 import pytest
 from profiles.cases_grants import GRANT, INTENT

@@ -1,4 +1,4 @@
-"""Each registered tag lets a spend pass and refuses one citing exactly it; a tag without both fails here."""
+"""Every registered tag needs one spend that passes and one that is refused with exactly that tag."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules of velocity: what each counts, for whom, what it says, and that it refuses what it cannot know."""
+"""Velocity rules: what each counts, per whom, its reason texts, and its refusal when facts are missing."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_each_limit_to_the_last(check: Check, enough: Velocity, short: Velocity,
 def test_each_limit_counts_only_the_nodes_part(
     check: Check, enough: Velocity, short: Velocity, amount: str
 ) -> None:
-    """Of three nodes one may be evil: each enforces half."""
+    """One of three nodes may be malicious, so each enforces half."""
 
     def doubled(limit: int | None) -> int | None:
         return None if limit is None else 2 * limit
@@ -185,7 +185,7 @@ def test_by_the_calendar() -> None:
 
 
 def test_a_calendar_does_not_roll_while_the_clock_is_in_doubt() -> None:
-    """A boundary may only seem to have come: then what was spent before it still counts, for a whole day."""
+    """The boundary may be fake, so earlier spends keep counting for a whole day."""
     made = facts(1, book=Book.of([past(8, 20 * HOUR, (1, 400_000))]))
     day = Velocity(Calendar(Period.DAY, BERLIN), count=1)
     assert said(velocity_count, day, made) == []
@@ -292,7 +292,7 @@ def test_blocks_need_sources() -> None:
 
 
 def test_a_height_that_is_not_known() -> None:
-    """Six blocks take an hour; after two hours each and two more nobody needs to ask."""
+    """Without a height, the blocks count as passed after twice their expected time plus two hours."""
     said = "the last spend was signed at an unknown block height, so the blocks count as passed in about "
     unknown = facts(1, book=Book.of([past(9, HOUR, (1, 1))]), chain=chain(1_000))
     assert pace(unknown)[0].text.startswith(said + "3 hours")

@@ -1,4 +1,4 @@
-"""Windows: where they begin, also on days without 24 hours; what implies what; and how they are read."""
+"""Windows: their start, also on daylight saving days, implication between them, and parsing."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_longer_periods_across_a_change(
 
 
 def test_a_midnight_that_is_skipped_or_comes_twice() -> None:
-    """In Havana the clocks change at midnight: the day begins at the first moment that bears its date."""
+    """In Havana the clocks change at midnight. The day starts at the first instant with its date."""
     window = Calendar(Period.DAY, HAVANA)
     skipped = moment(HAVANA, 2026, 3, 8, 1)
     assert window.start_ms(skipped + HOUR) == skipped
@@ -107,7 +107,7 @@ def test_a_calendar_window_is_what_bears_the_same_date(window: Calendar, now: in
     assert window.start_ms(now, in_doubt=True) <= window.start_ms(now)
 
 
-# What implies what.
+# Implication.
 
 WINDOWS = st.one_of(
     st.sampled_from([HOUR, DAY, 25 * HOUR, 26 * HOUR, 8 * DAY, 32 * DAY, 367 * DAY]).map(Rolling),
@@ -143,7 +143,7 @@ def histories(draw: st.DrawFn, now: int) -> Book:
 def test_whoever_keeps_a_rule_keeps_what_it_implies(
     one: Velocity, other: Velocity, now: int, in_doubt: bool, data: st.DataObject
 ) -> None:
-    if data.draw(st.booleans()):  # most pairs have nothing to do with one another
+    if data.draw(st.booleans()):  # most pairs are unrelated
 
         def no_stricter(limit: int | None) -> int | None:
             return None if limit is None else data.draw(st.sampled_from([None, limit, limit + 1]))
@@ -200,7 +200,7 @@ def test_what_counts_for_the_digest() -> None:
     )
 
 
-# Reading.
+# Parsing.
 
 
 def zones(name: str) -> Zone:

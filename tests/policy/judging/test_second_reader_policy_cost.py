@@ -1,4 +1,4 @@
-"""What a second reader tried against the policy: cost of a judgement, clocks that were set, spends signed before."""
+"""Denial of service through large spends: the cost of a judgement and the size of its reasons."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ WIDE = Booking(
 
 class TestCost:
     def test_a_limit_per_recipient_looks_at_no_other_recipient(self) -> None:
-        """With a thousand outputs it would look at a million, for each limit and at each judgement."""
+        """A quadratic check would take a million steps for a thousand outputs, for each limit and judgement."""
         book = Book.of([WIDE])
         assert Ledger().paid_before(Scope.recipient(SCRIPTS[0]), WIDE) == []
         assert book.usage(0, Scope.recipient(SCRIPTS[0])).sum_sats == 5
         assert WIDE.paid_sats is WIDE.paid_sats, "made once"
 
     def test_a_spend_with_a_thousand_faults_names_some_of_them(self) -> None:
-        """Reasons are kept as long as the request, and a small PSBT made megabytes of them."""
+        """Reasons are stored with the request, so a small PSBT must not produce megabytes of them."""
         text = """\
 schema: 1
 name: many

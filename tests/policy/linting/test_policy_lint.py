@@ -1,4 +1,4 @@
-"""What the linter says of one profile: each remark provoked, with its place, its severity and how to mend it."""
+"""Provokes each lint remark on a single profile, and checks its path, severity and fix."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ ODD = [
         "tiers[0].then.wait.expires", "has no effect"),
     Odd("asks beyond", TIERS + tier("a", "when: {pays_only: own}, then: {ask: {within: 8d}}"), N,
         "tiers[0].then.ask.within", "has no effect"),
-    Odd("a yes too old", TIERS
+    Odd("an approval too old", TIERS
         + tier("a", "when: {pays_only: own}, then: {ask: {within: 1h}, wait: {delay: 2h}}"), W,
         "tiers[0].then.ask.within", "expires before the delay ends"),
     Odd("no change rule", PROFILE, N, "change", "the owner alone"),

@@ -1,4 +1,4 @@
-"""What people are told of a spend that is not like others, and what programs are."""
+"""Warnings about unusual spends, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_lock_is_named(about: Spend, says: str, locked: dict[str, int] | None)
     ("fee_sats", "sent_sats", "says"),
     [
         (1_000, 500_000, None),
-        (9_999, 20_000, None),  # small change
+        (9_999, 20_000, None),  # a negligible amount
         (50_000, 500_000, None),
         (50_001, 500_000, "high"),  # more than a tenth
         (154 * 500, 900_000, None),

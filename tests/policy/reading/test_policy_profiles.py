@@ -1,4 +1,4 @@
-"""How profiles load: those in configs/, the forms of values, and what the digest is of; and the reference page."""
+"""Profile parsing: the files in configs/, value syntax, what the digest covers, and the reference page."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ FIVE = ("treasury", "operations", "security", "audit", "cold")
 
 
 def shipped(path: Path) -> Profile:
-    """A profile of configs/, read with the one beside it that it extends."""
+    """Load a profile from configs/, together with its base."""
     text = path.read_text(encoding="utf-8")
     base = extends(parse_settings(text, path.name))
     below = "" if base is None else path.with_name(f"{base}.yaml").read_text(encoding="utf-8")
@@ -52,7 +52,7 @@ def test_shipped_policy_loads(path: Path) -> None:
     assert made.network is Network.REGTEST
 
 
-# The forms of the language.
+# Value syntax.
 
 
 def action(then: str) -> Action:
@@ -84,7 +84,7 @@ def test_actions(written: str, expected: Action) -> None:
 
 
 def when(line: str, top: str = "zone: Europe/Berlin") -> object:
-    """The value of the one condition of a tier."""
+    """Parse a tier with one condition, and return that condition's value."""
     made = profile(head(top).replace("{pays_only: [friends, own]}", f"{{{line}}}"))
     return made.tiers[0].clauses[0].value
 
@@ -150,7 +150,7 @@ def test_all_scripts_of_lists_count_as_listed_the_bases_too() -> None:
 
 
 def test_an_overlay_need_not_fit_limits_that_are_not_its_own() -> None:
-    """The base's highest fee holds, not the built-in one that the base replaced."""
+    """The base's maximum fee applies, not the default that the base overrode."""
     base = PROFILE.replace("  amount:", "  fee: {max: unlimited}\n  amount:")
     assert profile(overlay("limits: {fee: {min: 200_000sat}}\n"), base).base is not None
 

@@ -1,4 +1,4 @@
-"""Amounts, times and shares as people write them: one number, or a reason; what a profile always said it still says."""
+"""Common spellings of quantities parse to one value or are rejected, and existing profiles keep their meaning."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ EARLIER = re.compile(r"([0-9]{1,16}|[0-9]{1,3}(?:_[0-9]{3}){1,5})(?:\.([0-9]{1,8
 
 @given(st.from_regex(EARLIER, fullmatch=True))
 def test_a_profile_in_force_says_what_it_said(text: str) -> None:
-    """Its digest stands in letters and records."""
+    """A profile's digest appears in messages and records, so it must not change."""
     found = EARLIER.fullmatch(text)
     assert found is not None
     whole, part = found[1].replace("_", ""), found[2] or ""

@@ -1,4 +1,4 @@
-"""Golden cases in a profile's file: each of their keys tells, and what is not understood does not load."""
+"""A profile's test cases: every key affects the result, and an invalid case fails to load."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def tier(rest: str, when: str = "pays_only: [friends, own]") -> str:
 
 
 def only(text: str, case: str, head: str = HEAD) -> CaseResult:
-    """The result of the one case of a profile."""
+    """Run a profile's only test case."""
     return run_cases(profile_of_text(f"{head}{text}tests:\n  - {{name: it, {case}}}\n"))[0]
 
 
@@ -49,7 +49,7 @@ def test_cases_are_no_part_of_the_digest_and_of_what_is_equal() -> None:
     assert len(with_case.tests) == 1
 
 
-# Each key: the rules, a case that is approved, and what turns it into something else with this tag.
+# For each key: the rules, an approved case, and the change that gives another outcome with this tag.
 KEYS: dict[str, tuple[str, str, str, str]] = {
     "pay": (LIMITS + APPROVE, "pay: {friends: 1btc}", "pay: {stranger: 1btc}", "policy-destination"),
     "pay-list": (

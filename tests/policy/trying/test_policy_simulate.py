@@ -1,4 +1,4 @@
-"""A history under a draft: how often it would have said what, the surprises, and budgets that are the draft's own."""
+"""Replaying history under a draft policy: outcome counts, differences, and the draft's own budgets."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def profile(limits: str = "amount: {sent: unlimited}, velocity: unlimited", tier
 
 
 def history(made: Profile, signed: bool = True) -> list[Event]:
-    """What was said by the policy that the cases come from, and everything approved was signed."""
+    """Build a history from the cases' own policy, in which every approved spend was signed."""
     found = []
     for number, case in enumerate(made.tests):
         said = run_case(made, case).outcome
@@ -45,7 +45,7 @@ def test_the_same_policy_says_the_same() -> None:
 
 
 def test_a_refused_spend_takes_nothing_of_the_drafts_own_budget() -> None:
-    """Of 1 btc a day: 0.6 and 0.3 fit, the third does not, and the fourth, 22 hours after it, is no victim of it."""
+    """With 1 BTC a day, 0.6 and 0.3 pass and the third is refused. The refused one does not block the fourth."""
     draft = profile("amount: {sent: unlimited}, velocity: [{window: 23h, sum: 1btc}]")
     report = simulate(draft, history(profile()))
     assert report.would == {Outcome.APPROVE: 3, Outcome.REFUSE: 2}
