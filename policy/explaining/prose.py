@@ -231,11 +231,8 @@ def quorum_words(demands: Conditions) -> str:
     if demands.need_nodes:
         parts.append(f"At least {counted(demands.need_nodes, 'node')} sign together.")
     if demands.roles:
-        parts.append(f"{listed(demands.roles).capitalize()} must be among them.")
-    parts += [
-        f"Never only {listed(sorted(never))} {'together' if len(never) > 1 else 'alone'}."
-        for never in demands.never_only
-    ]
+        parts.append(f"{listed(demands.roles).capitalize()} must be among the signers.")
+    parts += [f"The signers must not be only {listed(sorted(never))}." for never in demands.never_only]
     parts += [
         f"{role.capitalize()} signs only under policy {listed(sorted(d.hex()[:16] for d in digests), 'or')}."
         for role, digests in demands.policies

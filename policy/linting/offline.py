@@ -36,7 +36,10 @@ def offline(profile: Profile) -> Iterator[Remark]:
     if profile.intents is not None:
         yield _lacks("clock", profile.intents.line, "intents")
     if profile.base is not None:
-        yield from (Remark.error(0, f"base: {one.path}", one.text, one.mend) for one in offline(profile.base))
+        yield from (
+            Remark.error(0, f"base: {remark.path}", remark.text, remark.mend)
+            for remark in offline(profile.base)
+        )
 
 
 def _clauses(path: str, *clauses: Clause) -> Iterator[Remark]:

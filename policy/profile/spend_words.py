@@ -110,7 +110,7 @@ class Unusual:
             "high": "the fee is FAR ABOVE the ordinary: look at it twice",
             "low": "the fee is BELOW what the network passes on: it may never be mined",
         }
-        until = [f"locked until {one}: it cannot be mined before" for one in self._until()]
+        until = [f"locked until {lock}: it cannot be mined before" for lock in self._until()]
         return (*([fee[self.fee]] if self.fee else ()), *until, *map(str, self.replaces))
 
     def _until(self) -> Iterator[str]:

@@ -127,7 +127,8 @@ def test_a_tier_is_a_sentence_for_each_action() -> None:
         to,
         f"then: approve, quorum: {{nodes: 3, roles: [home], never_only: [phone, offline], {cold}}}",
     ).endswith(
-        "At least 3 nodes sign together. Home must be among them. Never only offline and phone together. Cold signs "
+        "At least 3 nodes sign together. Home must be among the signers. "
+        "The signers must not be only offline and phone. Cold signs "
         "only under policy abababababababab."
     )
 
@@ -268,7 +269,7 @@ def test_an_approval_says_what_it_asks_of_those_who_sign() -> None:
     assert text.splitlines() == [
         "approved, by policy home",
         "approve: tier `all` approves [policy-tier, line 7]",
-        "of those who sign: At least 3 nodes sign together. Home must be among them.",
+        "of those who sign: At least 3 nodes sign together. Home must be among the signers.",
     ]
 
 
