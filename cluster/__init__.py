@@ -1,5 +1,5 @@
-"""Nodes, the coordinator, people's devices, and everything that touches the world.
+"""The protocol state machines of nodes, coordinators and approvers' devices, with their storage and transport.
 
-The machines and all that they import are pure; `cli`, `demo`, `process`, `storage`, `transport`, `settings` and
-parts of `state_store` are the edge. There is no front door here: the command is the front door.
+The state machines and everything that they import do no I/O. I/O is confined to `process`, `storage`,
+`transport`, `settings` and parts of `state_store`. This module exports nothing.
 """

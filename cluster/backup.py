@@ -1,4 +1,4 @@
-"""The import path of `read_backup` that release 1 documented. The function lives in `cluster.wallets.backup`."""
+"""An alias that keeps the documented import path of `cluster.wallets.backup.read_backup` working."""
 
 from cluster.wallets.backup import read_backup
 

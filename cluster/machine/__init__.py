@@ -1,1 +1,1 @@
-"""What every machine is made of: one event in, one `Step` out."""
+"""Building blocks of the state machines, each of which takes one event and returns one `Step`."""

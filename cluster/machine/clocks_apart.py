@@ -1,7 +1,8 @@
-"""Whose clock is wrong: what the others say, where letters come too late or too early to count.
+"""Diagnosis of clock skew between machines.
 
-A letter is good for a minute, so a machine whose clock is further off than that is not heard, or hears nobody. What
-the clocks of the others show decides nothing; it lets people be told of a wrong clock, and not of a missing machine.
+A message is valid for a minute, so a machine whose clock is off by more cannot communicate. The times that
+peers report affect no decision. They only let the user be told that a clock is wrong, instead of that a machine
+is missing.
 """
 
 from __future__ import annotations
@@ -16,35 +17,36 @@ from cluster.machine.turn import MESSAGE_LIFE_MS
 __all__ = ["Apart", "OtherClocks", "apart", "apart_words"]
 
 FRESH_MS = 60_000
-"""How long it counts what another clock said."""
+"""How long a peer's reported time is used."""
 
 _UNITS = ((86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"))
 
 
 class OtherClocks:
-    """What the clocks of others said last, and when that came on this machine's monotonic clock."""
+    """The time that each peer last reported, and when the report arrived on the local monotonic clock."""
 
     def __init__(self) -> None:
-        self._heard: dict[bytes, tuple[int, int]] = {}
+        self._reports: dict[bytes, tuple[int, int]] = {}
 
     def receive(self, who: bytes, clock_ms: int, now: Now) -> None:
-        """Somebody (identity key) says what time it is."""
-        self._heard[who] = clock_ms, now.monotonic_ms
+        """Note the wall time reported by the peer with identity key `who`."""
+        self._reports[who] = clock_ms, now.monotonic_ms
 
     def ahead_ms(self, now: Now) -> dict[bytes, int]:
-        """How far each of them is ahead of this machine's wall clock."""
+        """Return how far each recently reported clock is ahead of the local wall clock."""
         return {
-            who: clock_ms + now.monotonic_ms - heard_ms - now.wall_ms
-            for who, (clock_ms, heard_ms) in self._heard.items()
-            if now.monotonic_ms - heard_ms <= FRESH_MS
+            who: clock_ms + now.monotonic_ms - received_ms - now.wall_ms
+            for who, (clock_ms, received_ms) in self._reports.items()
+            if now.monotonic_ms - received_ms <= FRESH_MS
         }
 
 
 @dataclass(frozen=True, slots=True)
 class Apart:
-    """Which clocks are wrong: this one by `own_ms` (0 where it is not), ahead or behind; or those of `others`, by name.
+    """A diagnosis of which clocks are wrong.
 
-    `by` are those who say so of this one.
+    `own_ms` is how far the local clock is ahead (negative: behind; 0: it is not wrong), according to the peers
+    named in `by`. Otherwise `others` has the offset of each wrong peer, by name.
     """
 
     own_ms: int = 0
@@ -60,7 +62,7 @@ class Apart:
 
 
 def apart(ahead_ms: Mapping[str, int]) -> Apart:
-    """Which clocks are wrong, by how far each other is ahead of this one: this one, if most others say so."""
+    """Diagnose the skew from each peer's offset. If most peers are off, the local clock is taken to be wrong."""
     wrong = {name: ms for name, ms in ahead_ms.items() if abs(ms) > MESSAGE_LIFE_MS}
     if 2 * len(wrong) > len(ahead_ms):
         return Apart(-median_low(wrong.values()), tuple(wrong))
@@ -68,7 +70,9 @@ def apart(ahead_ms: Mapping[str, int]) -> Apart:
 
 
 def apart_words(ahead_ms: int) -> str:
-    """How far a clock is off: "9 days behind"."""
-    size, unit = next(one for one in _UNITS if abs(ahead_ms) >= 2 * one[0] or one[1] == "minute")
+    """Format a clock offset, such as "9 days behind"."""
+    size, unit = next(
+        candidate for candidate in _UNITS if abs(ahead_ms) >= 2 * candidate[0] or candidate[1] == "minute"
+    )
     count = round(abs(ahead_ms) / size)
     return f"{count} {unit}{'' if count == 1 else 's'} {'ahead' if ahead_ms > 0 else 'behind'}"

@@ -1,4 +1,4 @@
-"""What a machine keeps of bad letters: a count for each sender and code, and a record of the first few."""
+"""Tracking of invalid messages: a count per sender and error code, and a stored record of the first few."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from cluster.records.journal import ComplaintRecord
 from cluster.roster.roster import Roster
 
 MAX_WRITTEN = 16
-"""How many kinds of complaint about one sender are written down in one run; a liar must not fill the disk."""
+"""The most complaints stored per sender in one run, so that a malicious sender cannot fill the disk."""
 
 MAX_KINDS = 4096
-"""How many pairs of sender and code are counted at all."""
+"""The most (sender, code) pairs that are counted."""
 
 HARMLESS = frozenset({
     "letter-repeated", "letter-expired",
     "request-unknown", "keygen-unknown", "drill-unknown", "change-unknown",
 })  # fmt: skip
-"""What an honest sender may cause: the network was slow, or one of the two has lost what the letter is about."""
+"""Errors that an honest sender can cause, through network delay or because one side has lost the subject."""
 
 TIMELY = HARMLESS | {"approval-life", "letter-wallet"}
-"""What proves no liar: it depends on the hour, or on what the judging party has kept."""
+"""Errors that do not prove misbehaviour, because they depend on the time or on the receiver's state."""
 
 
 class Complaints:
-    """Bounded in memory and on disk; strangers share one place.
+    """Counts of invalid messages, bounded in memory and on disk. Senders outside the roster share one entry.
 
-    What an honest sender may cause is dropped like any bad letter, and counted apart: it accuses nobody.
+    Errors that an honest sender can cause are counted separately, in `dropped`, and accuse nobody.
     """
 
     def __init__(self, roster: Roster) -> None:
@@ -36,7 +36,7 @@ class Complaints:
         self.dropped: dict[tuple[bytes, str], int] = {}
 
     def add(self, about: bytes, code: str, turn: Turn, proof: tuple[SignedMessage, ...] = ()) -> None:
-        """Count a bad letter; the first complaint of its kind about somebody known is remembered, with its proof."""
+        """Count an invalid message. The first complaint with each code about a roster member is stored with `proof`."""
         known = bool(self._roster.role_of(about))
         key = (about if known else NO_ID, code)
         counts = self.dropped if code in HARMLESS else self.counts
@@ -51,7 +51,7 @@ class Complaints:
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
-    """A coordinator's letter that is wrong in itself may prove it a liar; others prove nothing."""
+    """Return a rejected message as evidence if it is a signed Order or Final that is invalid in itself."""
     if code in TIMELY:
         return ()
     try:

@@ -1,4 +1,4 @@
-"""How a node or a client asks its coordinators for a bundle, or hands in an answer."""
+"""Requests from a node or client to its coordinators: fetch a bundle, or submit an air-gapped signer's answer."""
 
 from __future__ import annotations
 
@@ -13,33 +13,37 @@ _BEST_FIRST = tuple(Outcome)
 
 
 class Courier:
-    """One errand at a time, in memory."""
+    """The state of the one bundle request in progress. It is kept in memory only."""
 
     def __init__(self) -> None:
         self.errand = NO_ID
-        self._told: dict[bytes, BundleTold | None] = {}
+        self._replies: dict[bytes, BundleTold | None] = {}
 
     def ask(self, ask: BundleAsk, coordinators: Iterable[bytes], turn: Turn) -> None:
-        """Ask all of them; an answer goes to the one that made its bundle, as the nonces are kept for that one."""
+        """Send `ask` to every coordinator.
+
+        An answer goes only to the coordinator that made its bundle, because the nonces are reserved for that
+        coordinator.
+        """
         self.errand = turn.random()
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
-        self._told = {one: None for one in coordinators if maker in {None, one}}
-        for coordinator in self._told:
+        self._replies = {one: None for one in coordinators if maker in {None, one}}
+        for coordinator in self._replies:
             turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
 
-    def receive(self, message: Message, told: BundleTold) -> None:
-        """A coordinator's word on this errand, or on an earlier one."""
-        if message.header.session_id == self.errand and message.header.sender in self._told:
-            self._told[message.header.sender] = told
+    def receive(self, message: Message, reply: BundleTold) -> None:
+        """Keep a coordinator's reply if it belongs to the current request."""
+        if message.header.session_id == self.errand and message.header.sender in self._replies:
+            self._replies[message.header.sender] = reply
 
     @property
     def told(self) -> BundleTold | None:
-        """The best that was said so far."""
-        said = (one for one in self._told.values() if one is not None)
-        return min(said, key=lambda one: _BEST_FIRST.index(one.outcome), default=None)
+        """The best reply so far, in the order of `Outcome`."""
+        replies = (reply for reply in self._replies.values() if reply is not None)
+        return min(replies, key=lambda reply: _BEST_FIRST.index(reply.outcome), default=None)
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing better can come."""
-        told = self.told
-        return None not in self._told.values() or (told is not None and told.outcome is Outcome.READY)
+        """True once every coordinator has replied or a bundle is ready."""
+        best = self.told
+        return None not in self._replies.values() or (best is not None and best.outcome is Outcome.READY)

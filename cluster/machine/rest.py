@@ -1,4 +1,4 @@
-"""Desks that have no part in a signature rest while its letters come and go."""
+"""Skipping of the timers of unrelated handlers while signing messages are processed, to keep signing fast."""
 
 from __future__ import annotations
 
@@ -10,28 +10,31 @@ from cluster.messages.kinds import Kind
 SIGNING = frozenset(
     {Kind.REQUEST, Kind.PROPOSE, Kind.VERDICT, Kind.NONCES, Kind.ORDER, Kind.PARTIAL_SIGNATURES, Kind.FINAL}
 )
-"""The letters of a signature that goes well."""
+"""The kinds of message in a successful signing session."""
 
 LONGEST_MS = 250
-"""After this long, any letter wakes them: some look at the time without naming one."""
+"""The longest time for which timers are skipped. Some handlers check the time without setting a deadline."""
 
 
 class Rest:
-    """Wakes desks when one of them is due, or when something happened that may concern them."""
+    """Runs the handlers when a timer expires or an event may affect them."""
 
     def __init__(self) -> None:
         self._due_ms: int | None = None
-        self._rests = range(0)
+        self._idle_period = range(0)
 
     def disturb(self) -> None:
-        """They are woken at the end of this step."""
-        self._rests = range(0)
+        """Make the handlers run at the end of the current step."""
+        self._idle_period = range(0)
 
     def tick(self, wake: Callable[[Turn], Iterable[int | None]], turn: Turn) -> int | None:
-        """Call `wake` unless they rest: it says when each is due (monotonic clock). When the first is due."""
+        """Call `wake` unless the handlers are idle, and return their earliest deadline.
+
+        `wake` returns the deadline of each handler on the monotonic clock.
+        """
         now_ms = turn.now.monotonic_ms
-        if now_ms not in self._rests:
+        if now_ms not in self._idle_period:
             dues = [due for due in wake(turn) if due is not None]
             self._due_ms = min(dues, default=None)
-            self._rests = range(now_ms, min([now_ms + LONGEST_MS, *dues]))
+            self._idle_period = range(now_ms, min([now_ms + LONGEST_MS, *dues]))
         return self._due_ms

@@ -1,4 +1,4 @@
-"""Records read again at a start: whatever is wrong with one becomes a ValueError that names it."""
+"""Error handling for the replay of records at start-up."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.wallets.scheme import KeygenTrouble
 
-_SENSELESS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest, KeygenTrouble)
+_REPLAY_ERRORS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest, KeygenTrouble)
 
 
 @contextmanager
 def sense_made_of(record: Record, height: int) -> Iterator[None]:
-    """While a record is taken into account; raises ValueError, naming it, when it makes no sense where it stands."""
+    """Turn an error raised while replaying `record` into a ValueError that names its height and kind."""
     try:
         yield
-    except _SENSELESS as error:
-        raise ValueError(f"record {height} ({record.kind}) makes no sense: {error}") from error
+    except _REPLAY_ERRORS as error:
+        raise ValueError(f"record {height} ({record.kind}) is invalid: {error}") from error

@@ -1,7 +1,7 @@
-"""What a machine asks of the world: records to keep, letters to send, questions to put, a time to wake.
+"""The output of a state machine: records to store, messages to send, questions to ask and a wake-up time.
 
-A machine never touches the world. Each of its doors returns one `Step`, and the driver writes `remember`
-before it sends `say`: because both arrive at once, sending before writing cannot be expressed.
+A state machine does no I/O. Each entry point returns one `Step`, and the driver commits `store` before it
+transmits `send`. Both are returned together, so a state machine cannot send before it stores.
 """
 
 from __future__ import annotations
@@ -12,10 +12,11 @@ from cluster.records.log import Record
 
 
 class Now(Struct, frozen=True):
-    """One reading of the clocks, in milliseconds: `wall_ms` since 1970, `monotonic_ms` since any fixed start.
+    """One reading of the clocks, in milliseconds: `wall_ms` since 1970, `monotonic_ms` since an arbitrary
+    start.
 
-    `asleep_ms` is how long the machine has slept since then, which the monotonic clock leaves out; 0 where the system
-    does not tell.
+    `asleep_ms` is the time spent suspended since that start, which the monotonic clock omits. It is 0 if the
+    operating system does not report it.
     """
 
     wall_ms: int
@@ -24,7 +25,7 @@ class Now(Struct, frozen=True):
 
 
 class Outgoing(Struct, frozen=True):
-    """A signed letter and the identity key (32 bytes) of the one it is for."""
+    """A signed message and the identity key (32 bytes) of its recipient."""
 
     addressee: bytes
     letter: bytes
@@ -32,7 +33,7 @@ class Outgoing(Struct, frozen=True):
 
 
 class Question(Struct, frozen=True):
-    """Something the owner must answer: the id it binds (32 bytes), what is asked, in words, and until when."""
+    """A question for the owner: the id of its subject (32 bytes), the text to show, and its expiry."""
 
     subject: bytes
     wallet: str
@@ -41,9 +42,9 @@ class Question(Struct, frozen=True):
 
 
 class Notice(Struct, frozen=True):
-    """Something the owner is told, without an answer: what it is about (a request, a node; 32 bytes), and in words.
+    """A notification for the owner that needs no answer. `subject` is the id of a request or node (32 bytes).
 
-    `code` is empty where a policy wants it told; otherwise it is the code of an alarm.
+    `code` is the code of an alarm, or empty for a notification that the policy asked for.
     """
 
     subject: bytes
@@ -53,9 +54,10 @@ class Notice(Struct, frozen=True):
 
 
 class Step(Struct, frozen=True):
-    """Everything one event brought: `remember` is committed first, then `say` is sent, then `ask` is shown.
+    """The result of one event. The driver commits `store`, then transmits `send`, then shows `ask` and
+    `notify`.
 
-    `notify` is shown with it. `wake_at_ms` is on the monotonic clock; None means that nothing is due.
+    `wake_at_ms` is on the monotonic clock, or None if no timer is pending.
     """
 
     store: tuple[Record, ...] = ()

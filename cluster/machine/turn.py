@@ -1,4 +1,4 @@
-"""One event being handled: what is known while it lasts, and the Step that grows from it."""
+"""The context in which one event is handled, and from which its `Step` is built."""
 
 from __future__ import annotations
 
@@ -14,43 +14,42 @@ from cluster.records.log import Body as Entry
 from curve import tagged_hash
 
 MESSAGE_LIFE_MS = 60_000
-"""How long an ordinary letter is good for."""
+"""The default lifetime of a message."""
 
 Apply = Callable[[Entry, bytes], None]
-"""How a machine's state changes by one record about one wallet: now, and again when a restart reads it."""
+"""Applies one record, with its wallet id, to a machine's state. Used both live and in the replay at start-up."""
 
 
 def _changes_nothing(entry: Entry, wallet_id: bytes) -> None:
-    """For a machine whose desks change their state by hand."""
+    """Do nothing. This is the default for machines whose handlers update their state directly."""
 
 
 class About(Protocol):
-    """What names one request of one wallet: a letter's header, a job, a ticket, or the trace that they leave."""
+    """Anything that identifies a request of a wallet, such as a message header, job, ticket or trace."""
 
     @property
     def wallet_id(self) -> bytes:
-        """The wallet."""
+        """The wallet's id."""
 
     @property
     def request_id(self) -> bytes:
-        """The request."""
+        """The request's id."""
 
 
 class Topic(NamedTuple):
-    """An `About` where there is no letter, job or ticket."""
+    """A bare pair of ids, for use as an `About` where there is no message, job or ticket."""
 
     wallet_id: bytes = NO_ID
     request_id: bytes = NO_ID
 
 
 class Turn:
-    """Collects the records, letters and questions of one event, in order.
+    """Collects the records, messages and questions of one event, in order.
 
-    `head` already counts the records noted so far, so a letter can name the record that protects it; `lineage` is that
-    of the chain (`cluster.peers.heads`).
-    `coordinators` are those that a node speaks to when it is not answering one of them.
-    `apply` changes the machine's state by each record as it is noted, as a restart will.
-    `entropy` is 32 fresh random bytes; every `random()` is another value from them.
+    `head` includes the records added so far, so a message can refer to the record that protects it. `lineage`
+    is the lineage of the record log (see `cluster.peers.heads`). `coordinators` are the recipients of a node's
+    messages other than replies. `apply` updates the machine's state with each record as it is added, exactly as
+    the replay at start-up does. `entropy` is 32 fresh random bytes, from which `random()` derives its values.
     """
 
     def __init__(
@@ -79,12 +78,12 @@ class Turn:
         self._notify: list[Notice] = []
 
     def random(self) -> bytes:
-        """Another 32 random bytes."""
+        """Return 32 new pseudorandom bytes, derived from this turn's entropy."""
         self._draws += 1
         return tagged_hash("assent/turn/random", self._entropy, self._draws.to_bytes(4, "big"))
 
     def store(self, body: Entry, wallet_id: bytes = NO_WALLET) -> None:
-        """Let this change the state, and remember it before anything of this step is said."""
+        """Apply a record to the state, and queue it to be committed before any message of this step is sent."""
         record = note(body, wallet_id)
         self._store.append(record)
         self.head = self.head.after([record])
@@ -101,7 +100,7 @@ class Turn:
         session_id: bytes = NO_ID,
         life_ms: int = MESSAGE_LIFE_MS,
     ) -> Outgoing:
-        """Say this once the records are committed; returns the letter as it will leave."""
+        """Sign a message, queue it to be sent after the records are committed, and return it."""
         signed = self._message_signer.send(
             kind,
             addressee,
@@ -125,7 +124,7 @@ class Turn:
         session_id: bytes = NO_ID,
         life_ms: int = MESSAGE_LIFE_MS,
     ) -> Outgoing:
-        """Say this about a request."""
+        """Queue a message that carries the wallet and request ids of `about`."""
         return self.send(
             kind,
             addressee,
@@ -146,36 +145,36 @@ class Turn:
         session_id: bytes = NO_ID,
         life_ms: int = MESSAGE_LIFE_MS,
     ) -> SignedMessage:
-        """Sign a letter that goes inside another, and does not leave by itself."""
+        """Sign a message for embedding in another message, without queueing it."""
         self.send_about(about, kind, addressee, body, session_id=session_id, life_ms=life_ms)
         written = self._send.pop()
         return SignedMessage(written.letter, written.signature)
 
-    def packed(self, speak: Callable[[], object]) -> tuple[SignedMessage, ...]:
-        """What is said while `speak` runs goes into a bundle, and not onto the wire."""
+    def packed(self, produce: Callable[[], object]) -> tuple[SignedMessage, ...]:
+        """Call `produce` and return the messages that it queued, for a bundle, instead of sending them."""
         before = len(self._send)
-        speak()
-        self._send, said = self._send[:before], self._send[before:]
-        return tuple(SignedMessage(one.letter, one.signature) for one in said)
+        produce()
+        self._send, captured = self._send[:before], self._send[before:]
+        return tuple(SignedMessage(outgoing.letter, outgoing.signature) for outgoing in captured)
 
     def reply(self, message: Message, kind: Kind, body: Body) -> Outgoing:
-        """Say this to the sender of a letter, about what the letter is about."""
+        """Queue a reply to the sender of `message`, with the same wallet, request and session ids."""
         header = message.header
         return self.send_about(header, kind, header.sender, body, session_id=header.session_id)
 
     @property
     def stored(self) -> tuple[Record, ...]:
-        """What is to be remembered so far."""
+        """The records queued so far."""
         return tuple(self._store)
 
     def ask(self, question: Question) -> None:
-        """Put this to the owner."""
+        """Queue a question for the owner."""
         self._ask.append(question)
 
     def notify(self, notice: Notice) -> None:
-        """Tell this to the owner."""
+        """Queue a notification for the owner."""
         self._notify.append(notice)
 
     def step(self, wake_at_ms: int | None) -> Step:
-        """The Step of this event; `wake_at_ms` is on the monotonic clock."""
+        """Return the finished Step. `wake_at_ms` is on the monotonic clock."""
         return Step(tuple(self._store), tuple(self._send), tuple(self._ask), tuple(self._notify), wake_at_ms)

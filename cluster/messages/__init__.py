@@ -1,1 +1,1 @@
-"""What machines say to each other: one struct for each kind of letter, their table, and the way to bytes and back."""
+"""The wire protocol: a struct for each kind of message, the table of kinds, and the codec."""

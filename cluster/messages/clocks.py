@@ -1,4 +1,4 @@
-"""The letters by which nodes vouch for each other's clocks after a restart or a jump."""
+"""Messages with which nodes confirm each other's clocks after a restart or a clock jump."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessag
 
 
 class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node asks the others what time it is; the answers must name the boot id of this letter, and its attempt."""
+    """A node's request for the other nodes' time. A reply must repeat this message's boot id and `attempt`."""
 
     attempt: Count
 
 
 class ClockSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node's wall clock says, to one asker (identity key) in one of its lives (boot id), at one attempt."""
+    """A node's wall time, in reply to the ClockAsk with this sender (identity key), boot id and attempt."""
 
     asker: Bytes32
     asker_boot_id: Bytes16
@@ -23,7 +23,7 @@ class ClockSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class ClockRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One of the letters above, passed on as it was signed; `kind` says which."""
+    """A clock request or reply, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
     letter: SignedMessage

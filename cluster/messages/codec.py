@@ -1,7 +1,7 @@
-"""Letters to bytes and back: sign, verify, decode strictly, re-encode and compare.
+"""Encoding, signing, verification and strict decoding of messages.
 
-The order is fixed: size, signature over the exact bytes, decoding, canonical form, then the header's sense.
-Whatever is wrong with a letter becomes one `BadMessage` with a code; no input raises anything else.
+Checks run in a fixed order: size, signature over the exact bytes, decoding, canonical form, then the header's
+fields. Every failure raises `BadMessage` with a code. No input raises any other exception.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ from cluster.messages.kinds import (
 )
 
 SIGNATURE_DOMAIN = b"assent/letter/v1\x00"
-"""Stands before the letter's bytes under every signature, so that it can be taken for nothing else."""
+"""The prefix of the signed bytes, which keeps a message's signature from being valid for any other purpose."""
 
 _MALFORMED = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, ValueError, TypeError, OverflowError)
 
-_MOST_KEPT_BYTES = 4096
-"""The largest letter whose signature's check is remembered."""
+_MAX_CACHED_BYTES = 4096
+"""The largest message whose signature check is cached."""
 
 S = TypeVar("S")
 
 
 class BadMessage(Exception):
-    """A letter that cannot be used, with a stable code; `text` says more, without the letter's content."""
+    """A message was rejected. `code` is stable, and the text never quotes the message's content."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(f"{code}: {text}")
@@ -47,14 +47,14 @@ class BadMessage(Exception):
 
 
 class Identity(Protocol):
-    """An Ed25519 identity key that signs letters; the secret half stays inside."""
+    """An Ed25519 identity key that signs messages without exposing its secret key."""
 
     @property
     def public(self) -> bytes:
         """The public key, 32 bytes."""
 
     def sign(self, message: bytes) -> bytes:
-        """The 64-byte Ed25519 signature of `message`."""
+        """Return the 64-byte Ed25519 signature of `message`."""
 
 
 class _Frame(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -63,7 +63,7 @@ class _Frame(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields
 
 
 class Message(Struct, frozen=True):
-    """A letter whose form and signature are good, with the bytes that were signed."""
+    """A decoded message with a valid signature, and the bytes that were signed."""
 
     header: Header
     body: Body
@@ -75,29 +75,29 @@ _frames = msgspec.msgpack.Decoder(_Frame)
 
 
 @cache
-def _bodies(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
-    """Made when first needed: most commands read few kinds, or none."""
+def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
+    """Return the decoder for a kind. Decoders are built lazily, because most commands need few or none."""
     return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 
 def encode(value: msgspec.Struct) -> bytes:
-    """The one encoding of a struct: MessagePack with positional arrays."""
+    """Return the canonical encoding of a struct: MessagePack with positional arrays."""
     return _encoder.encode(value)
 
 
 def decode(data: bytes, kind: type[S]) -> S:
-    """A struct from its one encoding; ValueError for any other bytes."""
+    """Decode a struct, raising ValueError unless `data` is its canonical encoding."""
     try:
         value = msgspec.msgpack.decode(data, type=kind)
     except _MALFORMED as error:
-        raise ValueError(f"not a {kind.__name__}: {type(error).__name__}") from None
+        raise ValueError(f"not a valid {kind.__name__}: {type(error).__name__}") from None
     if _encoder.encode(value) != data:
-        raise ValueError(f"not the one encoding of a {kind.__name__}")
+        raise ValueError(f"not the canonical encoding of a {kind.__name__}")
     return value
 
 
 def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessage:
-    """Write and sign a letter; ValueError when it is larger than its kind may be, before anything is sent."""
+    """Encode and sign a message. Raises ValueError if it exceeds the size limit of its kind."""
     message = _encoder.encode([header, body])
     cap = KINDS[header.kind].cap
     if len(message) > cap:
@@ -106,14 +106,14 @@ def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessag
 
 
 def verify_signature(public: bytes, message: bytes, signature: bytes) -> bool:
-    """Whether `signature` (64 bytes) is the holder's of `public` (32 bytes) under exactly these letter bytes."""
+    """Return True if `signature` (64 bytes) is a valid signature of `message` by `public` (32 bytes)."""
     if len(signature) != 64 or len(public) != 32:
         return False
-    check = _is_genuine_kept if len(message) <= _MOST_KEPT_BYTES else _is_genuine
+    check = _verify_cached if len(message) <= _MAX_CACHED_BYTES else _verify
     return check(public, message, signature)
 
 
-def _is_genuine(public: bytes, message: bytes, signature: bytes) -> bool:
+def _verify(public: bytes, message: bytes, signature: bytes) -> bool:
     try:
         crypto_sign_open(signature + SIGNATURE_DOMAIN + message, public)
     except (BadSignatureError, ValueError):
@@ -121,59 +121,60 @@ def _is_genuine(public: bytes, message: bytes, signature: bytes) -> bool:
     return True
 
 
-# A letter is looked at as it comes, and again wherever it is to prove something: exactly the same three, byte for byte.
-_is_genuine_kept = lru_cache(maxsize=256)(_is_genuine)
+# A message is verified on arrival and again wherever it serves as proof. The cache key is the exact key,
+# message and signature.
+_verify_cached = lru_cache(maxsize=256)(_verify)
 
 
 def forget_checked() -> None:
-    """Forget which signatures were checked: for a measurement in which several parties share one process."""
-    _is_genuine_kept.cache_clear()
+    """Clear the signature cache, for benchmarks in which several parties share one process."""
+    _verify_cached.cache_clear()
 
 
 def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
-    """Verify and decode a letter said to be from `sender` (an identity key, 32 bytes).
+    """Verify and decode a message from `sender` (an identity key, 32 bytes).
 
     Raises:
-        BadMessage: oversize, signature, form, version or sender; nothing of the letter was acted upon.
+        BadMessage: the size, signature, encoding, version or sender is invalid.
     """
     if len(message) > MAX_LETTER_BYTES:
         raise BadMessage("letter-oversize", f"{len(message)} bytes")
     if not verify_signature(sender, message, signature):
-        raise BadMessage("letter-signature", "the signature is not the sender's")
+        raise BadMessage("letter-signature", "the signature does not match the sender's key")
     opened = _decode(message, signature)
     if opened.header.sender != sender:
-        raise BadMessage("letter-sender", "the header names another sender than the signature")
+        raise BadMessage("letter-sender", "the sender in the header is not the signer")
     return opened
 
 
 def header_of(message: bytes) -> Header:
-    """What a letter claims of itself; BadMessage when it is none. Nothing is checked but its form."""
+    """Return a message's header without verifying the signature. Raises BadMessage if it cannot be parsed."""
     if len(message) > MAX_LETTER_BYTES:
         raise BadMessage("letter-oversize", f"{len(message)} bytes")
     try:
         return _frames.decode(message).header
     except _MALFORMED:
-        raise BadMessage("letter-form", "not a letter") from None
+        raise BadMessage("letter-form", "malformed message") from None
 
 
 def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
-    """Open a letter of one of these kinds found inside another; the caller checks whose it should be."""
+    """Verify and decode an embedded message of one of `kinds`. The caller must check who sent it."""
     if len(inner.letter) > max(KINDS[kind].cap for kind in kinds):
-        raise BadMessage("letter-oversize", f"an inner {_either(kinds)} of {len(inner.letter)} bytes")
+        raise BadMessage("letter-oversize", f"an inner {_kind_names(kinds)} of {len(inner.letter)} bytes")
     opened = _decode(inner.letter, inner.signature)
     if opened.header.kind not in kinds:
-        raise BadMessage("letter-kind", f"expected an inner {_either(kinds)}")
+        raise BadMessage("letter-kind", f"expected an inner {_kind_names(kinds)}")
     if not verify_signature(opened.header.sender, inner.letter, inner.signature):
-        raise BadMessage("letter-signature", "the inner signature is not the sender's")
+        raise BadMessage("letter-signature", "the inner message's signature does not match its sender's key")
     return opened
 
 
-def _either(kinds: Iterable[Kind]) -> str:
+def _kind_names(kinds: Iterable[Kind]) -> str:
     return " or ".join(kind.name for kind in kinds)
 
 
 def stored_message(stored: SignedMessage) -> Message:
-    """Decode a letter out of this machine's own records: it was verified before it was written there."""
+    """Decode a message from the local record log. It was verified before it was stored, and is not again."""
     return _decode(stored.letter, stored.signature)
 
 
@@ -181,26 +182,27 @@ def _decode(message: bytes, signature: bytes) -> Message:
     try:
         frame = _frames.decode(message)
     except _MALFORMED:
-        raise BadMessage("letter-form", "not a letter") from None
+        raise BadMessage("letter-form", "malformed message") from None
     header = frame.header
     if header.version != PROTOCOL_VERSION:
         raise BadMessage(
-            "letter-version", f"protocol {header.version}, and this program speaks {PROTOCOL_VERSION}"
+            "letter-version",
+            f"unsupported protocol version {header.version}; this program uses {PROTOCOL_VERSION}",
         )
     if len(message) > KINDS[header.kind].cap:
         raise BadMessage("letter-oversize", f"a {header.kind.name} of {len(message)} bytes")
-    bodies = _bodies(header.kind)
+    bodies = _body_decoder(header.kind)
     try:
         body = bodies.decode(frame.body)
     except _MALFORMED:
-        raise BadMessage("letter-form", f"not a {header.kind.name}") from None
+        raise BadMessage("letter-form", f"malformed {header.kind.name} body") from None
     if _encoder.encode([header, body]) != message:
         raise BadMessage("letter-form", "not in canonical form")
     return Message(header, body, SignedMessage(message, signature))
 
 
 class MessageSigner:
-    """Writes the letters of one identity: fills the header, counts the sequence of this boot id."""
+    """Builds and signs the messages of one identity, numbering them in sequence within one boot id."""
 
     def __init__(self, identity: Identity, cluster_id: bytes, boot_id: bytes) -> None:
         self._identity = identity
@@ -210,7 +212,7 @@ class MessageSigner:
 
     @property
     def public(self) -> bytes:
-        """The identity key its letters are signed with, 32 bytes."""
+        """The public identity key, 32 bytes."""
         return self._identity.public
 
     def send(
@@ -224,7 +226,7 @@ class MessageSigner:
         request_id: bytes = NO_ID,
         session_id: bytes = NO_ID,
     ) -> SignedMessage:
-        """A signed letter with the next sequence number; ValueError when it is over its cap."""
+        """Return a signed message with the next sequence number. Raises ValueError if it exceeds its size limit."""
         self._sequence += 1
         header = Header(
             version=PROTOCOL_VERSION,
@@ -243,19 +245,20 @@ class MessageSigner:
 
 
 IDEMPOTENT = frozenset({Kind.REQUEST, Kind.KEYGEN_REQUEST, Kind.PERSON_SAYS, Kind.DRILL_REQUEST})
-"""Bound by their ids: the very same letter may come again, by another way, after others, or to another coordinator,
-and changes nothing."""
+"""Kinds that are exempt from the replay check. Their ids commit to their content, so the same message may
+safely arrive again, out of order, by another route or at another coordinator.
+"""
 
 
 @dataclass(slots=True)
 class MessageVerifier:
-    """Checks the header's sense for one listener: cluster, addressee, expiry, and no sequence heard twice."""
+    """Checks the headers of one recipient's messages: cluster, addressee, expiry and sequence number."""
 
     cluster_id: bytes
     public: bytes
     peers: frozenset[bytes]
     late: frozenset[Kind]
-    _heard: dict[bytes, dict[bytes, int]]
+    _last_sequence: dict[bytes, dict[bytes, int]]
 
     MAX_BOOTS = 8
 
@@ -263,28 +266,31 @@ class MessageVerifier:
     def of(
         cls, cluster_id: bytes, public: bytes, peers: Iterable[bytes] = (), late: Iterable[Kind] = ()
     ) -> MessageVerifier:
-        """An ear for letters of this cluster to this identity key.
+        """Create a verifier for messages of this cluster that are addressed to the identity key `public`.
 
         Args:
-            peers: to whom a letter that is bound by its ids may have been written instead.
-            late: kinds that are heard although they have expired, so that a party with a wrong clock is not missing.
+            peers: other addressees that are accepted for the kinds in `IDEMPOTENT`.
+            late: kinds accepted even when expired, so that a peer with a wrong clock does not seem to be
+            missing.
         """
         return cls(cluster_id, public, frozenset(peers), frozenset(late), {})
 
     def check(self, header: Header, wall_ms: int) -> None:
-        """Raises BadMessage: another cluster, another addressee, expired, or a sequence that was heard before."""
+        """Raise BadMessage if the message is for another cluster or addressee, has expired, or is a replay."""
         if header.cluster_id != self.cluster_id:
-            raise BadMessage("letter-cluster", "it is about another cluster")
-        is_bound = header.kind in IDEMPOTENT
-        if header.addressee != self.public and not (is_bound and header.addressee in self.peers):
-            raise BadMessage("letter-addressee", "it is for somebody else")
+            raise BadMessage("letter-cluster", "the message belongs to another cluster")
+        is_idempotent = header.kind in IDEMPOTENT
+        if header.addressee != self.public and not (is_idempotent and header.addressee in self.peers):
+            raise BadMessage("letter-addressee", "the message is addressed to another party")
         if header.expires_at_ms < wall_ms and header.kind not in self.late:
-            raise BadMessage("letter-expired", "it expired before it arrived; compare the clocks")
-        if is_bound:
+            raise BadMessage("letter-expired", "the message expired before it arrived; check both clocks")
+        if is_idempotent:
             return
-        boots = self._heard.setdefault(header.sender, {})
+        boots = self._last_sequence.setdefault(header.sender, {})
         if header.sequence <= boots.get(header.boot_id, 0):
-            raise BadMessage("letter-repeated", "its sequence number was heard before")
+            raise BadMessage(
+                "letter-repeated", "the sequence number is not higher than the last one received"
+            )
         boots.pop(header.boot_id, None)
         boots[header.boot_id] = header.sequence
         while len(boots) > self.MAX_BOOTS:

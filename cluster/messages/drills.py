@@ -1,4 +1,6 @@
-"""The letters of a drill: a client wants to know whether each share still signs, and whether the copy still fits."""
+"""Messages of a drill, in which a client checks that every share still signs and that its copy of the wallet
+matches.
+"""
 
 from __future__ import annotations
 
@@ -9,13 +11,16 @@ from msgspec import Meta, Struct
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Bytes66, Code, Count, Millis, SignedMessage
 
 MAX_ROUNDS = 32
-"""In how many rounds a wallet is drilled at most: a tree needs one for each quorum until every node has signed."""
+"""The most rounds in one drill. A wallet with a tree of quorums needs a round per quorum until every node has
+signed.
+"""
 
 
 class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client asks for a drill of the wallet in the header; `copy` is what its copy of the wallet comes to.
+    """A client's request to drill the wallet in the header. `copy` is the digest of the client's copy of the
+    wallet.
 
-    The drill's id, in the header, binds the wallet, the client, and all of this.
+    The drill id, in the header, commits to the wallet, the client and this body.
     """
 
     nonce: Bytes32
@@ -24,14 +29,14 @@ class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The client's DrillRequest, passed on for one round."""
+    """A client's DrillRequest, relayed by the coordinator to start one round."""
 
     request: SignedMessage
     round: Count
 
 
 class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node takes part in a round, with this public nonce; or it does not, and the code says why."""
+    """A node's public nonce for one round. If the node declines, there is no nonce and `code` gives the reason."""
 
     round: Count
     code: Code
@@ -39,21 +44,21 @@ class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signers of one round: their DrillNonces, as they signed them, in the order of the charter."""
+    """The signers of one round, given as their signed DrillNonces in charter order."""
 
     round: Count
     signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's partial signature of one round's challenge; empty when its nonce is gone."""
+    """A node's partial signature of one round's challenge. It is empty if the node no longer has the nonce."""
 
     round: Count
     psigs: Annotated[tuple[Bytes32, ...], Meta(max_length=1)]
 
 
 class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Who signed one round's challenge together, and their signature; the receiver verifies it."""
+    """The participants of one round and their aggregate signature, which the receiver verifies."""
 
     round: Count
     participants: Annotated[tuple[Count, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -61,7 +66,9 @@ class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How a drill went: its rounds, and of every node that answered its newest letter (the coordinator's choice)."""
+    """The result of a drill: its rounds, and the latest message (as chosen by the coordinator) of each node
+    that replied.
+    """
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]
     answers: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_NODES)]

@@ -1,4 +1,4 @@
-"""The letters of a freeze: a node or a person stops a wallet at every node, and each node says whether it took it."""
+"""Messages with which a node or approver freezes a wallet at every node, and each node reports the result."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from msgspec import Struct
 from cluster.messages.types import Bytes32, Code, Count, Millis, SignedMessage
 
 FREEZE_LIFE_MS = 3_600_000
-"""How long a freeze letter is good for: so long a coordinator can choose when it is heard."""
+"""The lifetime of a freeze message, and thus the longest that a coordinator can delay its effect."""
 
 
 class FreezeSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The sender freezes the wallet in the header, for so long from when a node hears of it.
+    """A request to freeze the wallet in the header for `wanted_ms`, counted from when a node receives it.
 
-    `freeze_id` stays the same when it is said again to nodes that were away.
+    `freeze_id` stays the same when the request is resent to nodes that were unreachable.
     """
 
     freeze_id: Bytes32
@@ -21,7 +21,9 @@ class FreezeSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What became of a freeze at this node: `frozen`, or why not, and how long its issuer's freeze still holds here."""
+    """A node's result for a freeze. `code` is `frozen` or the reason for refusal, and `left_ms` is the time
+    left of the issuer's freeze at this node.
+    """
 
     freeze_id: Bytes32
     issuer: Bytes32
@@ -30,7 +32,7 @@ class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class FreezeRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One of the letters above, passed on as it was signed; `kind` says which."""
+    """A freeze or its receipt, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
     letter: SignedMessage

@@ -1,4 +1,4 @@
-"""The letters by which nodes see each other: heartbeats, and what they know of each other's record chains."""
+"""Messages with which nodes monitor each other: heartbeats, and queries about the heads of their record logs."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from msgspec import Meta, Struct
 from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Count, Millis, SignedMessage
 
 MAX_WALLETS = 64
-"""How many wallets a heartbeat speaks of."""
+"""The most wallets in one heartbeat."""
 
 BEATS_AT_ONCE = 32
-"""How many heartbeats are passed on in one letter."""
+"""The most heartbeats relayed in one message."""
 
 MAX_STATEMENTS = 4
-"""How many of a node's own letters are handed back to it by one peer: the newest of each life that is known."""
+"""The most statements that a peer returns to their author: the latest from each known run of that node."""
 
 TAG_BYTES = 8
 
@@ -23,7 +23,7 @@ Tag = Annotated[bytes, Meta(max_length=TAG_BYTES)]
 
 
 class WalletBeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node's heartbeat says of one wallet: the policy in force, and whether it is frozen there."""
+    """A heartbeat's entry for one wallet: the digest of the active policy, and whether the node has frozen it."""
 
     wallet_id: Bytes32
     policy_digest: Bytes32
@@ -31,12 +31,12 @@ class WalletBeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """I live, and this is where I stand; carried to every other node, which believes only the signature.
+    """A node's periodic signed status, relayed to every other node.
 
-    `lineage` rises whenever an owner lets this chain go on although it had lost records; `deeds` are its records
-    without those about peers' heads. `tip_height` and `tip_hash` are of the chain as this node knows it; 0 and
-    zeros where it has no source. `echoes` has a place for each node of the roster, in its order: the tag of the
-    newest heartbeat heard of it, or nothing.
+    `lineage` increases whenever the owner accepts a rollback of the record log. `deeds` counts the records
+    other than those about peers' log heads. `tip_height` and `tip_hash` give the node's view of the blockchain,
+    and are zero without a chain backend. `echoes` has an entry for each node in roster order: the tag of the
+    latest heartbeat received from it, or empty.
     """
 
     lineage: Count
@@ -51,19 +51,21 @@ class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The newest heartbeats of other nodes, each as it was signed."""
+    """The latest signed heartbeats of other nodes, relayed by a coordinator."""
 
     beats: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=BEATS_AT_ONCE)]
 
 
 class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node that started asks what the others hold of it; the answers must name the boot id of this letter."""
+    """A starting node's request for the statements that its peers hold from it. Replies must repeat its boot id."""
 
     attempt: Count
 
 
 class HeadSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node holds of the asker, for one of its lives (boot id): letters that only the asker can sign."""
+    """A reply to a HeadAsk: the asker's own signed heartbeats and verdicts, which prove how far its record log
+    had grown.
+    """
 
     asker: Bytes32
     asker_boot_id: Bytes16
@@ -71,7 +73,7 @@ class HeadSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class HeadRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One of the two letters above, passed on as it was signed; `kind` says which."""
+    """A log head request or reply, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
     letter: SignedMessage

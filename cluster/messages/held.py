@@ -1,6 +1,7 @@
-"""The letters by which nodes give a coordinator that has lost its memory, or is new, what it needs.
+"""Messages with which nodes restore the state of a coordinator that is new or has lost its database.
 
-A node says what it holds, the coordinator asks for what it lacks, and believes nothing but what proves itself.
+A node lists what it holds, and the coordinator requests what it lacks. The coordinator accepts only data that
+it can verify.
 """
 
 from __future__ import annotations
@@ -13,18 +14,18 @@ from cluster.messages.signing import MAX_INPUTS, SignerPart
 from cluster.messages.types import MAX_NODES, Ack, Bytes32, Count, SignedMessage, TaskSignatures
 
 MAX_HELD_WALLETS = 64
-"""How many wallets a node names at once."""
+"""The most wallets in one list."""
 
 MAX_HELD_REQUESTS = 512
-"""How many requests a node names at once."""
+"""The most requests in one list."""
 
 
 MAX_HELD_PARTS = 32
-"""Of how many sessions of one request, the newest, a node tells a coordinator: some may have ordered very many."""
+"""The most sessions of one request that a node sends, counted from the newest. A coordinator may have ordered many."""
 
 
 class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet that a node has, and the first addresses that it has not seen used."""
+    """A wallet that a node holds, with the first receive and change indexes that it has not seen used."""
 
     wallet_id: Bytes32
     next_receive: Count
@@ -32,23 +33,25 @@ class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class HeldList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node holds: its finished wallets, and the open requests that no coordinator it hears is known to have."""
+    """A node's finished wallets, and the open requests that no reachable coordinator is known to have."""
 
     wallets: Annotated[tuple[HeldWalletId, ...], Meta(max_length=MAX_HELD_WALLETS)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_HELD_REQUESTS)]
 
 
 class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator asks for these, which it lacks: wallets and requests, by id; or, naming none, for a new list."""
+    """A coordinator's request for wallets and requests that it lacks, by id. With no ids, it asks for a new
+    HeldList.
+    """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=8)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=8)]
 
 
 class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet: charter, recovery data, and every member's acknowledgement.
+    """A wallet's charter, recovery data and the acknowledgements of all members.
 
-    While not all have acknowledged it there are none, and `request` is the client's own letter that proposed it.
+    Until all members have acknowledged, `acks` is empty and `request` holds the client's signed proposal.
     """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
@@ -58,25 +61,25 @@ class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class HeldRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A request that has not ended, as its client signed it."""
+    """An open request, as signed by its client."""
 
     request: SignedMessage
 
 
 class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a person said of a request, as they signed it."""
+    """An approver's signed reply to a request."""
 
     word: SignedMessage
 
 
 class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The session (header) of a request in which outsiders sign last: all nonces, and this node's own psigs."""
+    """The session in the header, in which external signers sign last: all nonces and this node's partial signatures."""
 
     signers: Annotated[tuple[SignerPart, ...], Meta(max_length=MAX_NODES)]
 
 
 class HeldFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How a request ended: any holder of the request can finish and verify the whole transaction."""
+    """The final signatures of a request, with which any holder of the request can build and verify the transaction."""
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(max_length=MAX_INPUTS)]
     signers: Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]

@@ -1,4 +1,4 @@
-"""The greeting that opens every line: who is there, at which versions, and how far its wallets are."""
+"""The greeting that opens every connection: the sender's versions and the state of its wallets."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Bytes32, Code, Count, Millis, Note
 
 MAX_GREETED = 64
-"""Of so many wallets a greeting speaks."""
+"""The most wallets in one greeting."""
 
 
 class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node says of one wallet: how far its keygen is, and the policy in force with its version."""
+    """A greeting's entry for one wallet: its key generation stage, and the digest and version of its active policy."""
 
     wallet_id: Bytes32
     stage: Code
@@ -22,7 +22,7 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """I am here: my protocol and scheme versions, my roster, my record chain, my clock."""
+    """The sender's protocol and scheme versions, roster digest, record log head, wall time and wallets."""
 
     protocol: Count
     schemes: Annotated[tuple[Note, ...], Meta(max_length=8)]
@@ -34,4 +34,4 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 RESTART_EVERY_MS = 1_000
-"""A new start is noticed at most this often: each one makes the coordinator say everything again."""
+"""The shortest interval between two recognised restarts of a peer, since each one causes all state to be resent."""

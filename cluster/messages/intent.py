@@ -1,4 +1,4 @@
-"""The body of an intent: what a client device signs that it is about to ask."""
+"""The intent: a client device's signed description of the payment that it is about to request."""
 
 from __future__ import annotations
 
@@ -9,30 +9,30 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Bytes32, Millis
 
 MAX_PAYMENTS = 250
-"""The most payments of one intent."""
+"""The most payments in one intent."""
 
 Sats = Annotated[int, Meta(ge=0, le=2**53)]
 
 
 class Outpoint(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A coin: its transaction's id in internal order, and the output's index."""
+    """A UTXO reference: the txid in internal byte order, and the output index."""
 
     txid: Bytes32
     vout: Annotated[int, Meta(ge=0, le=2**32 - 1)]
 
 
 class Payment(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What one output to others is to be."""
+    """The script and amount of one output that leaves the wallet."""
 
     script: Annotated[bytes, Meta(min_length=1, max_length=10_000)]
     amount_sats: Sats
 
 
 class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client device says what it is about to ask: exactly these payments, at most this fee, with this coin.
+    """A client device's commitment to exactly these payments, at most this fee, and spending this outpoint.
 
-    It travels inside a Request and is addressed to nobody (32 zero bytes); alone no machine takes it. The header's
-    expiry is its own. The request's id covers it.
+    It is valid only inside a Request, whose id covers it, and its addressee is 32 zero bytes. The expiry in its
+    header is the expiry of the intent.
     """
 
     made_at_ms: Millis

@@ -1,4 +1,4 @@
-"""The letters of a key generation: the proposal, the owners' consents, ChillDKG's own messages, and how it ended."""
+"""Messages of key generation: the proposal, the owners' consents, the ChillDKG messages and the result."""
 
 from __future__ import annotations
 
@@ -10,46 +10,47 @@ from cluster.messages.types import MAX_NODES, Ack, Bytes32, Code, Count, SignedM
 
 
 class KeygenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client proposes a wallet: the exact bytes of its charter."""
+    """A client's proposal for a new wallet, as the exact bytes of its charter."""
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
 
 
 class KeygenPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The client's KeygenRequest, passed on."""
+    """A client's KeygenRequest, relayed by the coordinator."""
 
     request: SignedMessage
 
 
 class KeygenConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The owner of this node compared the charter's words and said yes."""
+    """A node's statement that its owner compared the charter's fingerprint and approved it."""
 
     charter_digest: Bytes32
 
 
 class KeygenStart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Every owner said yes: all consents, in the charter's order. The header's session id names this try."""
+    """The consents of all owners, in charter order. The session id in the header identifies this attempt."""
 
     consents: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class KeygenMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One ChillDKG message, as bytes: participant 1 and 2, coordinator 1, or an investigation."""
+    """One serialised ChillDKG message: participant message 1 or 2, coordinator message 1, or an investigation."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class KeygenCertificate(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """ChillDKG's second coordinator message, and the recovery data for a node that lost its session."""
+    """ChillDKG's second coordinator message, plus the recovery data for a node that has lost its session state."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A participant's ChillDKG step failed: why, and whom it suspects (member indices), if anyone.
+    """A failed ChillDKG step: the reason, and the member indexes of any suspects.
 
-    A suspicion is the sender's word and convicts nobody; a code that ends in `-or-coordinator` says so itself.
+    A suspicion is only the sender's claim. A code ending in `-or-coordinator` means that the coordinator may be
+    at fault instead.
     """
 
     code: Code
@@ -57,13 +58,13 @@ class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class RecoveryAck(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The owner confirmed a copy of the recovery data; this node computed these first addresses."""
+    """A node's acknowledgement that its owner has confirmed a backup, covering the first addresses that it computed."""
 
     ack: Ack
 
 
 class KeygenFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The recovery data and every member's acknowledgement: from here on addresses may be shown."""
+    """The recovery data and every member's acknowledgement. Addresses may be shown only after this message."""
 
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
     acks: Annotated[tuple[Ack, ...], Meta(min_length=1, max_length=MAX_NODES)]

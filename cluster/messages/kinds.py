@@ -1,8 +1,10 @@
-"""The letters: what each kind says, who may send it, how large it may be, and what a repeat gets.
+"""The table of message kinds: the body, permitted senders, size limit and handling of duplicates for each.
 
-A letter is `[header, body]` in MessagePack with positional arrays; an Ed25519 signature over a domain tag and
-exactly these bytes travels beside it. `KINDS` is the one table of them; docs/messages.md is written from it.
-Nothing here decides anything: `cluster.messages.codec` checks form and signature, the machines check sense.
+A message is `[header, body]` in MessagePack with positional arrays. It is accompanied by an Ed25519 signature
+over a domain tag and exactly these bytes. docs/messages.md is generated from `KINDS`.
+
+This module only declares. `cluster.messages.codec` checks encoding and signature, and the state machines check
+content.
 """
 
 from __future__ import annotations
@@ -119,14 +121,14 @@ __all__ = [
 ]  # fmt: skip
 
 PROTOCOL_VERSION = 1
-"""The version of header and bodies; letters of another version are refused with both versions named."""
+"""The version of the header and bodies. A message of another version is rejected with an error that names both."""
 
 NO_ID = bytes(32)
-"""Stands where a header has no wallet, request or session."""
+"""The id in a header field that does not apply, such as the wallet, request or session."""
 
 
 class Kind(IntEnum):
-    """The kinds of letters; the number is what travels."""
+    """The kinds of message. The number is sent on the wire."""
 
     HELLO = 1
     REQUEST = 2
@@ -208,7 +210,7 @@ class Kind(IntEnum):
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Who says what to whom about which thing, and until when; ids that do not apply are 32 zero bytes."""
+    """The kind, subject, sender, addressee and expiry of a message. Ids that do not apply are 32 zero bytes."""
 
     version: Count
     kind: Kind
@@ -240,11 +242,15 @@ Body = (
     | SwapsAsk | SwapsRelay | SwapsSaid
     | Reserve | Reserved | BundleAsk | BundleTold | Bundle | BundleAnswer | Pool
 )  # fmt: skip
-"""Any body."""
+"""The body of any message."""
 
 
 class KindRule(Struct, frozen=True):
-    """One row of the table: the body's type, the cap in bytes, who sends it to whom, and two sentences."""
+    """The rules for one kind: body type, size limit in bytes and the roles that may send it.
+
+    `durable` and `repeat` are documentation: what is stored before the message is sent, and the response to a
+    duplicate.
+    """
 
     body: type[Body]
     cap: int
@@ -260,9 +266,9 @@ def _rule(body: type[Body], cap: int, senders: str, durable: str, repeat: str) -
 _SMALL, _MEDIUM, _LARGE = 4 * 1024, 64 * 1024, 1000 * 1024
 
 KINDS: dict[Kind, KindRule] = {
-    Kind.HELLO: _rule(Hello, 16 * 1024, "node coordinator client person", "nothing", "is heard again"),
+    Kind.HELLO: _rule(Hello, 16 * 1024, "node coordinator client person", "nothing", "is processed again"),
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
-    Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is refused: only inside a request"),
+    Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.PROPOSE: _rule(Propose, 540 * 1024, "coordinator", "the request", "the stored verdict"),
     Kind.VERDICT: _rule(Verdict, 5 * 1024, "node", "the request and the verdict", "replaces the older one"),
     Kind.NONCE_REQUEST: _rule(
@@ -275,7 +281,7 @@ KINDS: dict[Kind, KindRule] = {
     ),
     Kind.GONE: _rule(Gone, _SMALL, "node", "nothing", "is ignored"),
     Kind.BUSY: _rule(Busy, _SMALL, "node coordinator", "nothing", "is ignored"),
-    Kind.WITHDRAW: _rule(Withdraw, _SMALL, "node", "the owner's no", "is ignored"),
+    Kind.WITHDRAW: _rule(Withdraw, _SMALL, "node", "the owner's rejection", "is ignored"),
     Kind.FINAL: _rule(Final, 990 * 1024, "coordinator", "the final transaction", "is ignored"),
     Kind.PARTLY_SIGNED: _rule(
         PartlySigned, _LARGE, "coordinator", "the nodes' partial signatures", "is ignored"
@@ -287,7 +293,7 @@ KINDS: dict[Kind, KindRule] = {
         KeygenRequest, _MEDIUM, "client", "nothing", "the stored state of that keygen"
     ),
     Kind.KEYGEN_PROPOSE: _rule(KeygenPropose, _MEDIUM, "coordinator", "the charter", "the stored consent"),
-    Kind.KEYGEN_CONSENT: _rule(KeygenConsent, _SMALL, "node", "the owner's yes", "is ignored"),
+    Kind.KEYGEN_CONSENT: _rule(KeygenConsent, _SMALL, "node", "the owner's approval", "is ignored"),
     Kind.KEYGEN_START: _rule(KeygenStart, 128 * 1024, "coordinator", "nothing", "the same message 1"),
     Kind.KEYGEN_MESSAGE1: _rule(KeygenMessage, _MEDIUM, "node", "nothing", "is ignored"),
     Kind.KEYGEN_COORDINATOR1: _rule(KeygenMessage, 80 * 1024, "coordinator", "nothing", "the same message 2"),
@@ -301,62 +307,68 @@ KINDS: dict[Kind, KindRule] = {
     ),
     Kind.KEYGEN_FAULT: _rule(KeygenFault, _SMALL, "node coordinator", "the end of the session", "is ignored"),
     Kind.KEYGEN_INVESTIGATION: _rule(KeygenMessage, 80 * 1024, "coordinator", "nothing", "the same answer"),
-    Kind.RECOVERY_ACK: _rule(RecoveryAck, _SMALL, "node", "the owner's confirmation of a copy", "is ignored"),
+    Kind.RECOVERY_ACK: _rule(
+        RecoveryAck, _SMALL, "node", "the owner's confirmation of a backup", "is ignored"
+    ),
     Kind.KEYGEN_FINAL: _rule(KeygenFinal, 80 * 1024, "coordinator", "the acknowledgements", "is ignored"),
     Kind.POLICY_CHANGE: _rule(PolicyChange, 512 * 1024, "node", "the proposal", "the stored consent, if any"),
     Kind.POLICY_CONSENT: _rule(
-        PolicyConsent, _SMALL, "node person", "the owner's word", "is ignored, or how the change ended"
+        PolicyConsent, _SMALL, "node person", "the owner's reply", "is ignored, or how the change ended"
     ),
     Kind.POLICY_ENDED: _rule(PolicyEnded, _SMALL, "node", "the end of the change", "is ignored"),
-    Kind.CLOCK_ASK: _rule(ClockAsk, _SMALL, "node", "nothing", "another answer, not too often"),
+    Kind.CLOCK_ASK: _rule(ClockAsk, _SMALL, "node", "nothing", "another answer, rate-limited"),
     Kind.CLOCK_SAID: _rule(ClockSaid, _SMALL, "node", "nothing", "is ignored"),
-    Kind.CLOCK_RELAY: _rule(ClockRelay, _SMALL, "coordinator", "nothing", "as the letter inside"),
+    Kind.CLOCK_RELAY: _rule(ClockRelay, _SMALL, "coordinator", "nothing", "as the inner message"),
     Kind.FREEZE: _rule(FreezeSaid, 1024, "node person", "a node's own freeze", "the stored receipt"),
-    Kind.FREEZE_RELAY: _rule(FreezeRelay, 2 * 1024, "coordinator", "nothing", "as the letter inside"),
+    Kind.FREEZE_RELAY: _rule(FreezeRelay, 2 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.FREEZE_RECEIPT: _rule(FreezeReceipt, 1024, "node", "the freeze", "replaces the older one"),
     Kind.HELD_LIST: _rule(HeldList, _MEDIUM, "node", "nothing", "replaces the older one"),
-    Kind.HELD_ASK: _rule(HeldAsk, _SMALL, "coordinator", "nothing", "the same again, not too often"),
+    Kind.HELD_ASK: _rule(HeldAsk, _SMALL, "coordinator", "nothing", "the same answer, rate-limited"),
     Kind.HELD_WALLET: _rule(HeldWallet, 120 * 1024, "node", "the wallet", "is ignored"),
     Kind.HELD_REQUEST: _rule(HeldRequest, 540 * 1024, "node", "the request", "is ignored"),
-    Kind.HELD_WORD: _rule(HeldReply, 2 * 1024, "node", "what the person said", "is ignored"),
+    Kind.HELD_WORD: _rule(HeldReply, 2 * 1024, "node", "the approver's reply", "is ignored"),
     Kind.HELD_PARTS: _rule(HeldParts, _LARGE, "node", "psigs, budget and used nonces", "is ignored"),
     Kind.HELD_FINAL: _rule(HeldFinal, 300 * 1024, "node", "the final transaction", "is ignored"),
     Kind.HEARTBEAT: _rule(Heartbeat, 8 * 1024, "node", "nothing", "is ignored"),
-    Kind.BEATS: _rule(Beats, 272 * 1024, "coordinator", "nothing", "as the letters inside"),
-    Kind.HEAD_ASK: _rule(HeadAsk, _SMALL, "node", "that it started", "another answer, not too often"),
+    Kind.BEATS: _rule(Beats, 272 * 1024, "coordinator", "nothing", "as the inner messages"),
+    Kind.HEAD_ASK: _rule(HeadAsk, _SMALL, "node", "the boot record", "another answer, rate-limited"),
     Kind.HEAD_SAID: _rule(HeadSaid, 40 * 1024, "node", "nothing", "is ignored"),
-    Kind.HEAD_RELAY: _rule(HeadRelay, 41 * 1024, "coordinator", "nothing", "as the letter inside"),
-    Kind.DRILL_REQUEST: _rule(DrillRequest, 1024, "client", "nothing", "how it went, once it is over"),
+    Kind.HEAD_RELAY: _rule(HeadRelay, 41 * 1024, "coordinator", "nothing", "as the inner message"),
+    Kind.DRILL_REQUEST: _rule(DrillRequest, 1024, "client", "nothing", "the result, once the drill is over"),
     Kind.DRILL_PROPOSE: _rule(DrillPropose, 2 * 1024, "coordinator", "nothing", "the same live nonce"),
     Kind.DRILL_NONCES: _rule(DrillNonces, 1024, "node", "nothing", "is ignored"),
     Kind.DRILL_ORDER: _rule(DrillOrder, 140 * 1024, "coordinator", "nothing", "the stored partial signature"),
     Kind.DRILL_PSIGS: _rule(DrillPsigs, 1024, "node", "psig and used nonce", "is ignored"),
     Kind.DRILL_FINAL: _rule(DrillFinal, 180 * 1024, "coordinator", "nothing", "is ignored"),
     Kind.TRIAL: _rule(Request, 536 * 1024, "client", "nothing", "another answer, within the client's quota"),
-    Kind.TRIAL_RELAY: _rule(TrialRelay, 540 * 1024, "coordinator", "nothing", "as the letter inside"),
+    Kind.TRIAL_RELAY: _rule(TrialRelay, 540 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.TRIAL_SAID: _rule(TrialSaid, _SMALL, "node", "nothing", "replaces the older one"),
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
-    Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the letter inside"),
+    Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.SWAPS_SAID: _rule(SwapsSaid, 228 * 1024, "node", "the swaps", "is ignored"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),
-    Kind.BUNDLE_TOLD: _rule(BundleTold, _LARGE, "coordinator", "what was drawn from pools", "is ignored"),
-    Kind.BUNDLE: _rule(Bundle, 990 * 1024, "", "what was drawn from pools", "the stored partial signatures"),
-    Kind.BUNDLE_ANSWER: _rule(BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "how it stands"),
-    Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
-    Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the letter inside"),
-    Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the person's consent", "is ignored"),
-    Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),
-    Kind.PERSON_SAYS: _rule(PersonSays, 1024, "person", "what was said", "the stored state of that request"),
-    Kind.PERSON_RELAY: _rule(
-        PersonRelay, 2 * 1024, "coordinator", "what the person said", "the stored receipt"
+    Kind.BUNDLE_TOLD: _rule(BundleTold, _LARGE, "coordinator", "the nonces drawn from pools", "is ignored"),
+    Kind.BUNDLE: _rule(
+        Bundle, 990 * 1024, "", "the nonces drawn from pools", "the stored partial signatures"
     ),
-    Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "what the person said", "replaces the older one"),
+    Kind.BUNDLE_ANSWER: _rule(
+        BundleAnswer, 990 * 1024, "", "verdict, psigs and budget", "the state of the request"
+    ),
+    Kind.POOL: _rule(Pool, 72 * 1024, "", "its sealed seed", "is ignored"),
+    Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the inner message"),
+    Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the approver's consent", "is ignored"),
+    Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),
+    Kind.PERSON_SAYS: _rule(PersonSays, 1024, "person", "the reply", "the stored state of that request"),
+    Kind.PERSON_RELAY: _rule(
+        PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"
+    ),
+    Kind.PERSON_RECEIPT: _rule(PersonReceipt, 1024, "node", "the approver's reply", "replaces the older one"),
     Kind.OPEN_LIST: _rule(OpenList, _MEDIUM, "coordinator", "nothing", "replaces the older one"),
     Kind.WALLET_SHOWN: _rule(WalletShown, 108 * 1024, "coordinator", "the acknowledgements", "is ignored"),
 }
-"""Every kind of letter: cap on the whole letter in bytes, senders, what is durable before it leaves, a repeat."""
+"""The rules for every kind of message. The size limit applies to the header and body together."""
 
 MAX_LETTER_BYTES = max(rule.cap for rule in KINDS.values())
-"""No letter of any kind is larger."""
+"""The size limit of the largest kind of message."""

@@ -1,4 +1,4 @@
-"""The letters around a device without network: what is carried to it and back, and what others prepare for it."""
+"""Messages for air-gapped signers: the bundle, its answer, and what online nodes contribute to a bundle."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from cluster.messages.signing import MAX_FINAL_BYTES, OrderEntry
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
 
 ROUND_TRIP_MS = 7 * 24 * 3_600_000
-"""How long a bundle is good at most."""
+"""The longest lifetime of a bundle."""
 
 MAX_QUORUMS = 64
-"""For so many quorums a device signs in one visit."""
+"""The most quorums that an air-gapped signer signs for in one round trip."""
 
 MAX_POOL = 1024
-"""The most nonces that are made ahead for one wallet."""
+"""The most nonces generated in advance for one wallet."""
 
 MAX_LISTED = 16
-"""The most changes of policy, or open requests, that one letter names."""
+"""The most policy changes, or open requests, listed in one message."""
 
 MAX_CARRIED = 512
-"""The most letters of one sort in a bundle or an answer."""
+"""The most messages in one field of a bundle or its answer."""
 
 _LATEST_MS = 2**43
-"""The year 2248: a bundle's time goes into records, also as a count of minutes."""
+"""The year 2248. A bundle's time is bounded because it is stored in records, also as a count of minutes."""
 
 Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_CARRIED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
@@ -34,13 +34,15 @@ Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
 
 class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A bundle is made for this offline node: what has a node to tell it, about the header's request if any?"""
+    """A coordinator's request for a node's part of a bundle for the air-gapped `node`, about the header's
+    request, if any.
+    """
 
     node: Bytes32
 
 
 class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """For how long a node has known of a change of the offline node's policy, and what its owner said to it."""
+    """How long a node has known of a change to the air-gapped signer's policy, and its owner's reply, if any."""
 
     change_id: Bytes32
     known_ms: Millis
@@ -48,10 +50,10 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's word to an offline one, under one signature, so that no part of it can be left out.
+    """An online node's part of a bundle, under one signature so that the coordinator cannot omit any of it.
 
-    `entry` is its approval, with nonces that it keeps until the request expires. `statement` is the furthest that it
-    has heard the offline node say of its own records.
+    `entry` is its approval, with nonces that it keeps until the request expires. `statement` is the most
+    advanced log head that it has received from the air-gapped signer.
     """
 
     node: Bytes32
@@ -61,9 +63,10 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Public nonces that an offline node made ahead for the header's wallet; the newest has the highest `place`.
+    """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
 
-    That is the lineage and height of its records.
+    `place` is the lineage and height of the signer's record log. The pool with the highest `place` is the
+    newest.
     """
 
     place: tuple[Count, Millis]
@@ -71,17 +74,20 @@ class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Who would sign with the offline node; of several offline ones, each with its first number `drawn`."""
+    """The co-signers of an air-gapped signer: the `online` participants and, if several signers are air-gapped,
+    each one's first pool index in `drawn`.
+    """
 
     online: Participants
     drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
 
 
 class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """All that an offline node needs for one visit: the coordinator's `letters`, and each online node's Reserved.
+    """The input of one round trip to an air-gapped signer: the coordinator's messages and each online node's
+    Reserved.
 
-    `pools` are those of the other offline nodes of the `quorums`, and `pool` is the digest of its own. With a `drill`
-    it is to show that its shares sign.
+    `pools` are the pools of the other air-gapped signers in `quorums`, and `pool` is the digest of the
+    recipient's own. If `drill` is set, the recipient must prove that its shares sign.
     """
 
     made_at_ms: Annotated[int, Meta(ge=0, le=_LATEST_MS)]
@@ -94,7 +100,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An offline node's part in one session: its Nonces and PartialSignatures, which both name that session."""
+    """An air-gapped signer's Nonces and PartialSignatures for one session. Both name that session."""
 
     signers: Participants
     nonces: SignedMessage
@@ -102,7 +108,7 @@ class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An offline node's partial signature of a drill's challenge, for one wallet."""
+    """An air-gapped signer's partial signature of a drill's challenge, for one wallet."""
 
     wallet_id: Bytes32
     pubnonce: Bytes66
@@ -110,7 +116,7 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """All that an offline node says after a visit; `verdict` and `signed` are about the header's request."""
+    """An air-gapped signer's output for one round trip. `verdict` and `signed` refer to the request in the header."""
 
     letters: Messages
     verdict: SignedMessage | None = None
@@ -119,9 +125,10 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device hands in an `answer`, or asks for a bundle: for the first of `nodes`, which signs with the others.
+    """A device's submission of an `answer`, or its request for a bundle for the first of `nodes`, to sign with
+    the rest.
 
-    Without nodes the coordinator finds the one that is offline. `request` is how the id of a request begins.
+    If `nodes` is empty, the coordinator picks the air-gapped signer. `request` is a hex prefix of a request id.
     """
 
     nodes: Identities = ()
@@ -131,7 +138,7 @@ class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class Outcome(StrEnum):
-    """What came of a BundleAsk."""
+    """The result of a BundleAsk."""
 
     READY = "ready"
     TAKEN = "taken"
@@ -148,7 +155,9 @@ class Outcome(StrEnum):
 
 
 class BundleTold(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's word on a BundleAsk: the `nodes` that it concerns or awaits, and which requests are `open`."""
+    """The coordinator's reply to a BundleAsk, with the `nodes` that it concerns or waits for and the `open`
+    requests.
+    """
 
     outcome: Outcome
     nodes: Identities = ()

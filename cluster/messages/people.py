@@ -1,4 +1,4 @@
-"""The letters of people: what a person says of a request, how it is carried, and what a person's device is shown."""
+"""Messages for approvers: their replies to requests, the nodes' receipts, and what an approver's device is shown."""
 
 from __future__ import annotations
 
@@ -9,16 +9,17 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
-"""How many wallets are listed."""
+"""The most wallets in one list."""
 
 MAX_ACKS = 128
-"""One for each member that a wallet may have."""
+"""The most acknowledgements of a wallet, one per member."""
 
 
 class PersonSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A person says yes or no to the request in the header, and so to its spend; the one said last counts.
+    """An approver's approval or rejection of the request in the header, and thus of its spend. The latest reply
+    counts.
 
-    Said at the person's own wall time, which rises with each word of theirs about a spend.
+    `said_at_ms` is the approver's wall time, and increases with each of their replies about a spend.
     """
 
     spend_id: Bytes32
@@ -27,13 +28,13 @@ class PersonSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class PersonRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The person's PersonSays, passed on."""
+    """An approver's signed reply, relayed by the coordinator."""
 
     word: SignedMessage
 
 
 class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node has written down what a person said of a spend: this is the newest word it has of them."""
+    """A node's confirmation of the latest reply that it has stored from this approver about this spend."""
 
     spend_id: Bytes32
     person: Bytes32
@@ -42,7 +43,7 @@ class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One request that a person may look at."""
+    """A request that an approver may inspect."""
 
     request_id: Bytes32
     wallet_id: Bytes32
@@ -50,9 +51,10 @@ class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Which wallets there are, and which requests are open, or ended lately; the letters themselves are asked for.
+    """The ids of the wallets, and of the requests that are open or ended recently. Details are fetched
+    separately.
 
-    A client is told of the wallets alone.
+    A client receives only the wallets.
     """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED_WALLETS)]
@@ -60,9 +62,10 @@ class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class WalletShown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Everything public of a wallet: its charter, and what proves which members acknowledged it: all, for a person.
+    """A wallet's public data: its charter, recovery data and members' acknowledgements (all of them, for an
+    approver).
 
-    The indexes, the first unused of either branch, are the coordinator's word.
+    The first unused receive and change indexes are the coordinator's unverified claim.
     """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]

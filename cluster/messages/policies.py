@@ -1,7 +1,7 @@
-"""The letters about a looser policy: nodes announce it to each other and to people, who agree, or cancel it.
+"""Messages about loosening a policy: a node announces the change, and nodes and approvers consent to it or
+cancel it.
 
-Each is signed by the node (or person) that says it and passed on whole: the coordinator can carry a change, or
-drop it, but never make one.
+Each is signed by its author and relayed unchanged, so the coordinator can drop a change but cannot forge one.
 """
 
 from __future__ import annotations
@@ -13,22 +13,24 @@ from msgspec import Meta, Struct
 from cluster.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_TEXT_BYTES = 256 * 1024
-"""The largest profile, or base, that a record or a letter holds."""
+"""The size limit of a profile, or of its base profile, in a record or message."""
 
 MAX_CHANGE_BYTES = 500 * 1024
-"""The most that the texts of one change may have together: they travel in one letter."""
+"""The size limit of all texts of one change together, since they travel in one message."""
 
 MAX_ANNOUNCED = 8
-"""Of how many changes of one node a coordinator keeps the newest announcement, to show them to people."""
+"""The most changes per node whose latest announcement a coordinator keeps, to show to approvers."""
 
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
 class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's owner wants a looser profile: both texts, so that the receiver can compare them itself.
+    """A node's announcement of a looser profile, with the old and new texts so that the receiver can compare
+    them.
 
-    The id of the change binds the node, the wallet, both digests, the version, `since_ms` and the nonce.
-    `counts_from_ms` is when, by the node's policy clock, its cooldown began; `in_doubt` that it stands still.
+    The change id commits to the node, the wallet, both digests, the version, `since_ms` and the nonce.
+    `counts_from_ms` is the start of the cooldown on the node's policy clock. `in_doubt` means that this clock
+    is untrusted, so the cooldown is paused.
     """
 
     version: Count
@@ -45,7 +47,7 @@ class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The sender agrees to a change at a node (its identity key), or cancels it."""
+    """The sender's consent to, or cancellation of, a policy change at `node` (an identity key)."""
 
     node: Bytes32
     change_id: Bytes32
@@ -53,7 +55,7 @@ class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A change of this node ended: it is in force, or was cancelled (by whom), replaced, or overtaken."""
+    """The end of one of the sender's changes: it became active, or was cancelled (see `by`), replaced or overtaken."""
 
     change_id: Bytes32
     code: Code
@@ -61,21 +63,21 @@ class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class PolicyReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """This node has a person's consent to a change of its policy."""
+    """A node's confirmation that it has stored an approver's consent to a change of its policy."""
 
     change_id: Bytes32
     person: Bytes32
 
 
 class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One of the letters above, passed on as it was signed; `kind` says which."""
+    """A message about a policy change, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
     letter: SignedMessage
 
 
 class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One change that a person may look at: its id, as the coordinator computed it, its node and its wallet."""
+    """A change that an approver may inspect: its id as computed by the coordinator, its node and its wallet."""
 
     change_id: Bytes32
     node: Bytes32
@@ -83,6 +85,6 @@ class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class ChangeList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Which changes were announced lately; the announcements themselves are asked for."""
+    """The recently announced policy changes. The announcements themselves are fetched separately."""
 
     changes: Annotated[tuple[OpenChange, ...], Meta(max_length=MAX_NODES * MAX_ANNOUNCED)]

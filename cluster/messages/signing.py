@@ -1,4 +1,4 @@
-"""The letters of one signature: a request, what nodes think of it, nonces, an order, and what comes of it."""
+"""Messages of signing: the request, verdicts, nonces, the order, partial signatures and the result."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ from cluster.messages.types import (
 )
 
 MAX_INPUTS = 1_700
-"""The most inputs a request may have: about what a standard transaction holds."""
+"""The most inputs in a request, about as many as fit in a standard transaction."""
 
 MAX_PSBT_BYTES = 512 * 1024
-"""The largest PSBT a request may carry, in bytes."""
+"""The size limit of a request's PSBT, in bytes."""
 
 MAX_CODES = 32
-"""The most codes a verdict may give."""
+"""The most codes in a verdict."""
 
 MAX_FINAL_BYTES = MAX_PSBT_BYTES + 250 * 1024
-"""The largest finished transaction: almost twice what a standard one has."""
+"""The size limit of a finalised transaction, almost twice that of a standard one."""
 
 
 class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client asks for signatures on the inputs of a PSBT; `note` is its own unverified word.
+    """A client's request to sign the inputs of a PSBT. `note` is unverified text from the client.
 
-    `intent` is what a device signed that would be asked, where the policies of the nodes demand it. `leaf` is the
-    recovery leaf by which to spend, "" for the main way.
+    `intent` is a device's signed Intent, for policies that require one. `leaf` names the recovery leaf to spend
+    by, or is "" for the main spending path.
     """
 
     psbt: Annotated[bytes, Meta(max_length=MAX_PSBT_BYTES)]
@@ -48,13 +48,13 @@ class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Propose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The client's Request, passed on."""
+    """A client's Request, relayed by the coordinator."""
 
     request: SignedMessage
 
 
 class Decision(IntEnum):
-    """What a node thinks of a request, from mildest to strictest."""
+    """A node's decision on a request, ordered from most to least permissive."""
 
     APPROVE = 0
     ASK = 1
@@ -68,11 +68,11 @@ Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 
 class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's own judgement of one request; the codes are policy tags, the reasons stay at home.
+    """A node's decision on one request. `codes` are policy tags. The detailed reasons never leave the node.
 
-    `chain_head` is the maker's newest record, the `chain_height`-th, in its `lineage`; `need_nodes`,
-    `roles`, `never_only` and `policies` are its conditions on the quorum (`policy.Conditions`); an approval counts
-    until `expires_at_ms`, at most 15 minutes on.
+    `lineage`, `chain_height` and `chain_head` give the head of the node's record log. `need_nodes`, `roles`,
+    `never_only` and `policies` are its conditions on the quorum (`policy.Conditions`). An approval is valid
+    until `expires_at_ms`, at most 15 minutes ahead.
     """
 
     decision: Decision
@@ -90,15 +90,16 @@ class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator asks for fresh nonces under a standing approval."""
+    """The coordinator's request for fresh nonces from a node that has already approved."""
 
     attempt: Count
 
 
 class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One public nonce per signing task, good for one session and until `expires_at_ms`; none where none is needed.
+    """A public nonce for each signing task that needs one, valid for one session and until `expires_at_ms`.
 
-    An offline node names a session in the header: it has signed that one with them already.
+    An air-gapped signer sets the header's session id to the session that it has already signed with these
+    nonces.
     """
 
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=MAX_INPUTS)]
@@ -106,16 +107,17 @@ class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One signer of a session: its approval and its nonces, both under its own signature."""
+    """One signer of a session: its signed approval and its signed nonces."""
 
     verdict: SignedMessage
     nonces: SignedMessage
 
 
 class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's proposal of one session: these signers, with these nonces.
+    """The coordinator's request to sign one session, with these signers and their nonces.
 
-    `outsiders` are the participants of the quorum that are not nodes; their nonces stand in the request's PSBT.
+    `outsiders` are the external signers, the participants that are not nodes. Their nonces are in the request's
+    PSBT.
     """
 
     entries: Annotated[tuple[OrderEntry, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -123,9 +125,10 @@ class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One partial signature per signing task, for the session named in the header, and under which policy.
+    """A partial signature per signing task for the session in the header, and the digest of the approving
+    policy.
 
-    32 bytes each; 64, a whole signature, for a plain key of a script leaf.
+    Each is 32 bytes, or a complete 64-byte signature for a single key in a script leaf.
     """
 
     psigs: Annotated[tuple[Psig, ...], Meta(min_length=1, max_length=MAX_INPUTS)]
@@ -133,9 +136,10 @@ class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fie
 
 
 class Gone(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What was asked for no longer exists: nonces that were used, expired or lost with a restart.
+    """A node's reply that it cannot sign, because its nonces were used, expired or were lost in a restart.
 
-    Or it is not done with one of the signers, whom `about` names then (zeros: nobody).
+    If it instead refuses to sign with a particular signer, `about` names that signer. Otherwise `about` is
+    zeros.
     """
 
     code: Code
@@ -143,21 +147,23 @@ class Gone(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Busy(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Not now: ask again after this long."""
+    """A request to retry after `retry_after_ms`."""
 
     retry_after_ms: Millis
 
 
 class Withdraw(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node takes its approval back."""
+    """A node's withdrawal of its approval."""
 
     code: Code
 
 
 class Final(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signatures of each signing task, who made them, and the whole transaction; the receiver verifies it.
+    """The signatures of each signing task, the signers and the finalised transaction, which the receiver
+    verifies.
 
-    A task has one signature, or for a leaf of several keys one for each key, empty where that key did not sign.
+    A task has one signature. For a leaf with several keys it has one per key, empty for each key that did not
+    sign.
     """
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(min_length=1, max_length=MAX_INPUTS)]
@@ -166,7 +172,7 @@ class Final(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class SignerPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What one participant gave to a session; empty is what it has not given."""
+    """One participant's nonces and partial signatures in a session. A field is empty until it has been provided."""
 
     participant: Count
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=MAX_INPUTS)]
@@ -174,14 +180,14 @@ class SignerPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class PartlySigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """All nodes of the quorum signed, and the participants that are not nodes are to sign last."""
+    """A session that all its nodes have signed, and that now needs the external signers' signatures."""
 
     parts: Annotated[tuple[SignerPart, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class Cosigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What participants that are not nodes added to a partly signed request; or, if the last of them joined all parts
-    itself, the whole signatures of each input.
+    """The external signers' additions to a partly signed request: their `parts` or, if the last of them
+    aggregated all parts, the complete `signatures` of each input.
     """
 
     parts: Annotated[tuple[SignerPart, ...], Meta(max_length=16)] = ()

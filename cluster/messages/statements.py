@@ -1,6 +1,6 @@
-"""What a node has said of its own record chain, in letters that only it can sign: heartbeats and verdicts.
+"""A node's signed statements about the head of its record log, taken from its heartbeats and verdicts.
 
-Its holder can prove that the chain had come so far; so a node that lost records can be told, and cannot deny.
+A statement proves that the log once reached that height, so a rollback can be detected and cannot be denied.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Heartbeat, Kind, SignedMessage, Verdict
 
 KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
-"""The kinds of letters that say where their maker's chain stands."""
+"""The kinds of message that contain their sender's log head."""
 
 
 class Statement(Struct, frozen=True):
-    """Where a node's chain stood as it said so: the `height`-th record had hash `head`, in this `lineage`.
+    """A node's signed claim that its record log, in `lineage`, had `height` records and the hash `head`.
 
-    `deeds` is None where the letter does not tell.
+    `deeds` is None if the message does not include it.
     """
 
     node: bytes
@@ -31,12 +31,12 @@ class Statement(Struct, frozen=True):
 
     @property
     def place(self) -> tuple[int, int]:
-        """What orders the statements of one node: lineage, then height."""
+        """The sort key of one node's statements: lineage, then height."""
         return self.lineage, self.height
 
 
 def statement_of(message: Message) -> Statement | None:
-    """What a letter, opened already, says of its sender's chain; None when it says nothing."""
+    """Return the statement in a verified message, or None if it is not a heartbeat or verdict."""
     body, header = message.body, message.header
     if not isinstance(body, Heartbeat | Verdict):
         return None
@@ -53,19 +53,19 @@ def statement_of(message: Message) -> Statement | None:
 
 
 def read_beat(signed: SignedMessage, node: bytes, cluster_id: bytes) -> Heartbeat:
-    """A node's own heartbeat, passed on by others; BadMessage for any other letter."""
+    """Verify a relayed heartbeat. Raises BadMessage unless it is from `node` in this cluster."""
     message = open_inner(signed, Kind.HEARTBEAT)
     if (message.header.sender, message.header.cluster_id) != (node, cluster_id):
-        raise BadMessage("beat-stranger", "it is another's heartbeat")
+        raise BadMessage("beat-stranger", "the heartbeat is from another node or cluster")
     assert isinstance(message.body, Heartbeat)
     return message.body
 
 
 def read_statement(signed: SignedMessage, cluster_id: bytes) -> Statement:
-    """Open somebody's statement; BadMessage when it is none, not genuine, or of another cluster with the same keys."""
+    """Verify and decode a statement. Raises BadMessage if it is invalid or belongs to another cluster."""
     message = open_inner(signed, *KINDS_OF_STATEMENTS)
     if message.header.cluster_id != cluster_id:
-        raise BadMessage("letter-cluster", "it is about another cluster")
+        raise BadMessage("letter-cluster", "the message belongs to another cluster")
     statement = statement_of(message)
-    assert statement is not None  # letters of these kinds make one
+    assert statement is not None  # both kinds contain a statement
     return statement

@@ -1,6 +1,7 @@
-"""The words for how far something is, as one machine says them to another and to its owner.
+"""The names of states that machines report to each other and to their owners.
 
-Letters and answers hold them as plain text, so that a word of a later release does not make a letter unreadable.
+Messages and replies carry them as plain strings, so that a state added in a later release does not break
+decoding.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from enum import StrEnum
 
 
 class Told(StrEnum):
-    """The states of a `Status` on which a device acts; the first two are its own until one comes."""
+    """The states in a `Status` that a device acts on. The first two are local, used until a `Status` arrives."""
 
     UNSENT = "unsent"
     ASKED_BEFORE = "asked-before"
@@ -26,7 +27,7 @@ class Told(StrEnum):
 
 
 class Stage(StrEnum):
-    """How far a proposed wallet is at a node."""
+    """The key generation stage of a proposed wallet at a node."""
 
     PROPOSED = "proposed"
     AGREED = "agreed"
@@ -40,7 +41,7 @@ class Stage(StrEnum):
 
 
 class ChangeState(StrEnum):
-    """How a change of a policy stands: with an owner or a person who must agree, or how it ended at its node."""
+    """The state of a policy change: an owner's or approver's reply to it, or how it ended at its node."""
 
     PENDING = "pending"
     CONSENTED = "consented"
@@ -52,12 +53,12 @@ class ChangeState(StrEnum):
 
     @classmethod
     def after(cls, answer: bool | None) -> ChangeState:
-        """How it stands after a yes, a no, or no answer yet."""
+        """Return the state after a consent (True), a cancellation (False) or no reply (None)."""
         return {None: cls.PENDING, True: cls.CONSENTED, False: cls.CANCELLED}[answer]
 
 
 class StoreState(StrEnum):
-    """How a node's state store stands."""
+    """The state of a node's state store."""
 
     LOOKING = "looking"
     FOLLOWING = "following"

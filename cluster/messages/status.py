@@ -1,4 +1,4 @@
-"""The letters by which clients and people ask how things stand, and are told."""
+"""Status queries from clients and approvers, and the coordinator's replies."""
 
 from __future__ import annotations
 
@@ -10,21 +10,24 @@ from cluster.messages.types import MAX_NODES, Bytes32, Code, SignedMessage
 
 
 class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client asks how its request, its keygen (header's request id) or the cluster (no id) stands.
+    """A query to the coordinator. `want` selects what is returned.
 
-    It also asks which `wallets` there are, and for one `wallet`, under a request id of its own that the answers bear.
-    A person asks for what is open (no id), for a request or a wallet (its id), and how a request stands; and for
-    the `changes` of policies that were announced, or for one `change` (the request id is the change's).
+    A client asks for the state of its request or key generation (by the header's request id) or of the cluster
+    (no id). It can also ask for the list of `wallets` or one `wallet`, with a request id of its choice that the
+    replies repeat.
+
+    An approver asks for the open requests (no id), for a request or wallet (by id), or for a request's state.
+    It can also ask for the announced policy `changes`, or for one `change` by using its id as the request id.
     """
 
     want: Code
 
 
 class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the coordinator knows of one node: `reach` and, where there is one, its newest signed verdict.
+    """The coordinator's view of one node: its reachability and its latest signed verdict, if any.
 
-    `heard`, for a person who asks, is the node's receipt for what this person said, and for a client that asks for
-    wallets the node's HeldList; `beat`, where the cluster is asked for, is the node's newest heartbeat.
+    `heard` is the node's receipt for the asking approver's reply or, for a client that asks for wallets, the
+    node's HeldList. `beat` is the node's latest heartbeat, in reply to a query about the cluster.
     """
 
     node: Bytes32
@@ -35,7 +38,7 @@ class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Status(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How things stand, as the coordinator says; only the signed letters inside prove anything."""
+    """The coordinator's reply to a query. Only the signed messages inside it are trustworthy."""
 
     state: Code
     codes: Annotated[tuple[Code, ...], Meta(max_length=64)]

@@ -1,4 +1,4 @@
-"""The letters by which a client gets back the terms of the swaps that nodes keep."""
+"""Messages with which a client recovers the swap terms that nodes have stored."""
 
 from __future__ import annotations
 
@@ -9,26 +9,26 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Bytes32, Count, SignedMessage
 
 Terms = Annotated[bytes, Meta(max_length=7_200)]
-"""All that a refund needs (`taproot.swaps.write_swap`)."""
+"""The data needed to refund a swap (`taproot.swaps.write_swap`)."""
 PAGE = 32
-"""So many swaps one letter holds; fewer say that there are no more."""
+"""The number of swaps per reply. A shorter page is the last."""
 
 
 class SwapsAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client asks one node for the swaps of a wallet, after the newest `skip` of them."""
+    """A client's request to one node for a wallet's swaps, skipping the newest `skip`."""
 
     node: Bytes32
     skip: Count
 
 
 class SwapsRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's question for swaps on its way to a node, or the answer on its way back, as it was signed."""
+    """A client's request for swaps or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
 class SwapsSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The terms of a node's swaps after the newest `skip`, the newest first."""
+    """One page of a node's swap terms, newest first, after skipping `skip`."""
 
     client: Bytes32
     skip: Count

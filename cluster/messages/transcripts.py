@@ -1,8 +1,8 @@
-"""Transcripts: every letter that one machine heard and said, in order, for an audit of a run afterwards.
+"""Transcripts: every message that a machine received and sent, in order, for a later audit.
 
-A transcript is a line that says what it is, then frames: a length (4 bytes, big endian) and one `Frame` each. A heard
-letter is written before it is acted upon, and a said one before it leaves, so that a machine that is killed has told
-too much rather than too little. Nothing secret travels, so nothing secret stands in it; but it holds every amount.
+A transcript is a header line followed by frames, each a length (4 bytes, big endian) and an encoded `Frame`. A
+message is written before it is processed or sent, so after a crash the transcript may have too much but never
+too little. It contains no secrets, but it reveals every amount.
 """
 
 from __future__ import annotations
@@ -17,19 +17,20 @@ from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import MAX_LETTER_BYTES, Bytes32, Bytes64, Millis
 
 TRANSCRIPT_HEAD = b"assent transcript 1\n"
-"""How every transcript begins; another number is another form."""
+"""The first line of a transcript, with the format version."""
 
 MAX_FRAME_BYTES = MAX_LETTER_BYTES + 1024
-"""No frame is larger."""
+"""The size limit of a frame."""
 
 LENGTH_BYTES = 4
-"""How many bytes say how long a frame is."""
+"""The size of a frame's length prefix."""
 
 
 class Frame(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One letter on its way past one machine: when by its wall clock, from whom, to whom, and the exact bytes.
+    """One message in a transcript, with the local wall time and its exact bytes.
 
-    `heard` is False where the machine itself said it. Sender and addressee are those of the connection.
+    `heard` is True for a received message and False for a sent one. `sender` and `addressee` are the ends of
+    the connection.
     """
 
     at_ms: Millis
@@ -42,34 +43,34 @@ class Frame(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(frozen=True, slots=True)
 class Transcript:
-    """All whole frames of one transcript, and whether its last one is cut short, as a killed machine leaves it."""
+    """The complete frames of a transcript. `cut_short` means that it ends in a partial frame, as after a crash."""
 
     frames: tuple[Frame, ...]
     cut_short: bool = False
 
 
 def frame_bytes(frame: Frame) -> bytes:
-    """A frame as it stands in a transcript."""
+    """Return the encoded frame with its length prefix."""
     body = encode(frame)
     return len(body).to_bytes(LENGTH_BYTES, "big") + body
 
 
 def read_transcript(data: bytes) -> Transcript:
-    """The frames of a transcript; ValueError, with the place, for anything that is none."""
+    """Parse a transcript. Raises ValueError, with the byte offset, if it is malformed."""
     if not data.startswith(TRANSCRIPT_HEAD):
-        raise ValueError("this is not a transcript of Assent")
+        raise ValueError("not an Assent transcript")
     frames = []
     end = len(TRANSCRIPT_HEAD)
     for end, body in _spans(data):
         try:
             frames.append(decode(body, Frame))
         except ValueError as error:
-            raise ValueError(f"the frame that ends at byte {end} makes no sense ({error})") from None
+            raise ValueError(f"the frame that ends at byte {end} is malformed ({error})") from None
     return Transcript(tuple(frames), cut_short=end != len(data))
 
 
 def _spans(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """The body of each whole frame, and where it ends."""
+    """Yield the end offset and body of each complete frame."""
     at = len(TRANSCRIPT_HEAD)
     while at + LENGTH_BYTES <= len(data):
         size = int.from_bytes(data[at : at + LENGTH_BYTES], "big")

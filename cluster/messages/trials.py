@@ -1,4 +1,4 @@
-"""The letters of a trial: a client asks what each node would say of a payment, and nothing comes of it."""
+"""Messages of a trial, a dry run in which a client asks how each node would decide on a payment."""
 
 from __future__ import annotations
 
@@ -11,15 +11,16 @@ from cluster.messages.types import Bytes32, Code, SignedMessage
 
 
 class TrialRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's trial on its way to a node, or a node's word on it on its way back, as it was signed."""
+    """A client's trial or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
 class TrialSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a node would answer to this client's request now; `again` says whether the same would fit once more.
+    """The decision that a node would make on the request now. `again` is True if the same payment would fit
+    twice.
 
-    Nothing else of a budget is told: a client learns as much by asking for the payment twice.
+    Nothing else about budgets is revealed, and a client could learn this much by requesting the payment twice.
     """
 
     client: Bytes32

@@ -1,4 +1,4 @@
-"""The fields that letters and records are made of: byte strings of one length, bounded numbers and texts."""
+"""Field types of messages and records: fixed-length byte strings, bounded integers and bounded text."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 MAX_NODES = 128
-"""The most members a wallet may have (a security bound of BIP 445)."""
+"""The most members of a wallet (a security bound of BIP 445)."""
 
 LISTED_KEYS = 16
-"""So many host keys and signing keys of a node its public part names; those of further wallets follow from the last."""
+"""The number of host keys and signing keys that a node publishes. Keys for further wallets derive from the last."""
 
 MAX_NOTE_CHARS = 500
-"""The longest note, in characters."""
+"""The length limit of a note, in characters."""
 
 Bytes16 = Annotated[bytes, Meta(min_length=16, max_length=16)]
 Bytes32 = Annotated[bytes, Meta(min_length=32, max_length=32)]
@@ -24,19 +24,19 @@ Count = Annotated[int, Meta(ge=0, le=2**31 - 1)]
 Millis = Annotated[int, Meta(ge=0, le=2**53)]
 Code = Annotated[
     str, Meta(min_length=1, max_length=64, pattern=r"^[a-z0-9-]+\Z")
-]  # `$` would let a newline in
+]  # `$` would accept a trailing newline
 Note = Annotated[str, Meta(max_length=MAX_NOTE_CHARS)]
 
 
 class SignedMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Another's letter, passed on exactly as it was received, with its signature."""
+    """The exact bytes of a message, with its signature."""
 
     letter: bytes
     signature: Bytes64
 
 
 Psig = Annotated[bytes, Meta(min_length=32, max_length=64)]
-"""A partial signature, or a whole one of a plain key."""
+"""A partial signature, or a complete signature by a single key."""
 
 TaskSignatures = Annotated[
     tuple[Annotated[bytes, Meta(max_length=64)], ...], Meta(min_length=1, max_length=16)
@@ -44,4 +44,4 @@ TaskSignatures = Annotated[
 """The signatures of one signing task, in the order of its keys; empty for a key that did not sign."""
 
 Ack = Annotated[bytes, Meta(min_length=64, max_length=128)]
-"""A member's acknowledgement of a finished wallet: what its scheme wants said, then a BIP 340 signature."""
+"""A member's acknowledgement of a finished wallet: scheme-specific data followed by a BIP 340 signature."""

@@ -1,1 +1,1 @@
-"""The machine that holds a share: it judges, asks its owner, and signs."""
+"""The signing node's state machine: it holds a share, applies its policy, asks its owner and signs."""

@@ -1,6 +1,7 @@
-"""How a node hears its own source of the chain: what it believes, what it raises an alarm for, what it writes down.
+"""A node's use of its own chain backend: plausibility checks, alarms, and accounting for spends made without
+it.
 
-Without a source there is nothing here, and rules that need the chain refuse.
+Without a chain backend this module does nothing, and policy rules that need blockchain data refuse.
 """
 
 from __future__ import annotations
@@ -28,38 +29,39 @@ SPLIT, WENT_BACK, STANDS_STILL, UNHEARD = (
     "chain-stands-still",
     "spent-unheard",
 )
-"""Alarms: sources disagree; fewer or older blocks than before; no new block; coins that somebody else spent."""
+"""Alarm codes: backends disagree, the tip moved back, no new block arrived, or coins were spent without a request."""
 
 _WRITTEN_EVERY_MS = 3_600_000
-_STILL_MS = 4 * 3_600_000
-"""So long without a block happens once in many thousand years."""
+_MAX_BLOCK_GAP_MS = 4 * 3_600_000
+"""A gap this long between blocks is expected once in many thousand years."""
 
 _BACK_BLOCKS, _BACK_MS = 6, 2 * 3_600_000
-"""So far a reorganisation or a miner's clock may take the newest block back."""
+"""How far a reorg or a miner's timestamp may plausibly move the tip back."""
 
-_SHOWN_MS = 7 * 86_400_000
-"""So long an alarm of coins that others spent is shown."""
+_ALARM_LIFE_MS = 7 * 86_400_000
+"""How long the alarm about a spend without a request is shown."""
 
-_PATIENCE_MS = 10_000
-"""How long new requests wait after a start for the first word of the source."""
+_STARTUP_WAIT_MS = 10_000
+"""How long after start-up new requests are deferred while the backend has not reported."""
 
 _TEXTS = {
-    SPLIT: "its sources of the chain do not agree",
-    WENT_BACK: "its source of the chain knows fewer or older blocks than it did before",
-    STANDS_STILL: "its source of the chain has told of no new block for hours",
+    SPLIT: "the chain backends disagree",
+    WENT_BACK: "the chain backend reports an older tip than before",
+    STANDS_STILL: "the chain backend has reported no new block for hours",
 }
 
 
 class ChainHandler:
-    """The node's own view of the chain of blocks.
+    """The node's view of the blockchain.
 
-    `counted_to` is up to which height all is counted that others spent; None: it never believed a source.
+    `counted_to` is the height up to which spends made without this node are counted, or None if no backend was
+    ever trusted.
     """
 
     def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets, network: str) -> None:
         self._judge, self._wallets, self._tickets = judge, wallets, tickets
-        self._has_blocks = network != "regtest"  # there they come when somebody wants them
-        self._unheard: dict[bytes, int] = {}
+        self._has_blocks = network != "regtest"  # regtest blocks are mined on demand
+        self._unrequested: dict[bytes, int] = {}
         self._is_counted = True
         self._waits_until_ms: int | None = None
         self.newest: ChainSeen | None = None
@@ -68,22 +70,22 @@ class ChainHandler:
         self.fault = ""
 
     def apply(self, entry: Body) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         if isinstance(entry, ChainSeen):
             self.newest, self.counted_to = entry, entry.height
         elif isinstance(entry, SpentUnheard):
-            self._unheard[entry.txid] = entry.at_ms
+            self._unrequested[entry.txid] = entry.at_ms
 
     def needs(self, entry: ChainSeen | SpentUnheard) -> bool:
-        """Whether a start must read it."""
+        """Return True if start-up must replay this record."""
         return isinstance(entry, SpentUnheard) or entry == self.newest
 
     def expect(self, now: Now) -> None:
-        """There is a source, and it will speak soon."""
-        self._waits_until_ms = now.monotonic_ms + _PATIENCE_MS
+        """Note that a backend is configured and its first report is due."""
+        self._waits_until_ms = now.monotonic_ms + _STARTUP_WAIT_MS
 
     def puts_off(self, message: Message, turn: Turn) -> bool:
-        """Whether a request is to come again in a moment: its judgement may rest on what is not known yet."""
+        """Reply Busy and return True if the backend's first report, which a verdict may need, is still due."""
         if self._waits_until_ms is None or turn.now.monotonic_ms >= self._waits_until_ms:
             return False
         turn.reply(message, Kind.BUSY, Busy(1_000))
@@ -91,39 +93,39 @@ class ChainHandler:
 
     @property
     def tip(self) -> tuple[int, bytes]:
-        """What heartbeats say: the newest block that is believed."""
+        """The height and hash of the trusted tip, for heartbeats. Both are zero if there is none."""
         return (0, bytes(32)) if self.news is None or self.fault else (self.news.height, self.news.tip_hash)
 
     def alarms(self, now_ms: int) -> tuple[str, ...]:
-        """What its owner is to look after."""
-        lately = any(now_ms - at_ms < _SHOWN_MS for at_ms in self._unheard.values())
+        """Return the codes of the active alarms."""
+        lately = any(now_ms - at_ms < _ALARM_LIFE_MS for at_ms in self._unrequested.values())
         return (*([self.fault] if self.fault else []), *([UNHEARD] if lately else []))
 
     def receive(self, news: ChainNews, turn: Turn) -> None:
-        """The source speaks: judge by it, if it can be believed, and count what others spent."""
+        """Process a report from the backend. If it is plausible, use it for judging and count unrequested spends."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
-        self._weigh(turn)
+        self._evaluate(turn)
 
     def tick(self, turn: Turn) -> bool:
-        """Time has passed: whether what is believed of the chain has changed by that."""
+        """Recheck the last report as time passes, and return True if its fault changed."""
         before = self.fault
         if self.news is not None:
-            self._weigh(turn)
+            self._evaluate(turn)
         return before != self.fault
 
-    def _weigh(self, turn: Turn) -> None:
-        """Whether the newest word counts; what changes about that is written down, and told."""
-        news, newest, now_ms, told = self.news, self.newest, turn.now.wall_ms, self.fault
-        assert news is not None  # asked for only when there is one
+    def _evaluate(self, turn: Turn) -> None:
+        """Decide whether to trust the latest report, and store and announce any change."""
+        news, newest, now_ms, previous_fault = self.news, self.newest, turn.now.wall_ms, self.fault
+        assert news is not None  # callers have checked this
         self.fault = fault = self._fault_of(news, now_ms)
         self._judge.see_chain(None if fault else news)
-        if not fault and not self._is_counted:  # what came while nothing was believed is counted now
+        if not fault and not self._is_counted:  # includes spends reported while the backend was distrusted
             self._count_all(news, turn)
         where = news.where[:500]
-        if fault and fault != told:
+        if fault and fault != previous_fault:
             turn.notify(Notice(NO_ID, "", f"{_TEXTS[fault]}: {news.fault or where}"[:500], fault))
-            if newest is not None:  # what was believed before is what later words are held against
+            if newest is not None:  # keep the last trusted tip as the baseline for later reports
                 turn.store(ChainSeen(now_ms, where, newest.height, newest.tip_ms, fault))
         elif not fault and (
             newest is None
@@ -140,19 +142,19 @@ class ChainHandler:
             news.height < newest.height - _BACK_BLOCKS or news.tip_ms < newest.tip_ms - _BACK_MS
         ):
             return WENT_BACK
-        return STANDS_STILL if self._has_blocks and now_ms - news.tip_ms > _STILL_MS else ""
+        return STANDS_STILL if self._has_blocks and now_ms - news.tip_ms > _MAX_BLOCK_GAP_MS else ""
 
     def _count_all(self, news: ChainNews, turn: Turn) -> None:
-        """Count what others spent; from then on the source need not tell of it again."""
+        """Count every unrequested spend in the report, so that the backend need not report it again."""
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
-                if spent.txid not in self._unheard and not self._heard_of(wallet_id, spent):
+                if spent.txid not in self._unrequested and not self._was_requested(wallet_id, spent):
                     self._count(wallet_id, spent, news.height, turn)
         self._is_counted, self.counted_to = True, news.height
 
-    def _heard_of(self, wallet_id: bytes, spent: Spent) -> bool:
-        """Whether somebody asked this node for it, whatever it answered."""
-        names = {
+    def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:
+        """Return True if this node received a request for the spend, whatever its verdict."""
+        spend_ids = {
             spend_id_of(
                 wallet_id,
                 spent.unsigned_tx,
@@ -162,7 +164,7 @@ class ChainHandler:
             for leaf in self._wallets[wallet_id].routes
             for sighash in (SIGHASH_DEFAULT, SIGHASH_ALL)
         }
-        return self._tickets.knows_spend(names, wallet_id, [point for point, *_ in spent.coins])
+        return self._tickets.knows_spend(spend_ids, wallet_id, [point for point, *_ in spent.coins])
 
     def _count(self, wallet_id: bytes, spent: Spent, height: int, turn: Turn) -> None:
         entry = SpentUnheard(
@@ -176,24 +178,27 @@ class ChainHandler:
             height,
         )
         turn.store(entry, wallet_id)
-        text = f"{sats(spent.leaving_sats)} left by a payment that this node never heard of: {spent.txid[::-1].hex()}"
+        text = (
+            f"{sats(spent.leaving_sats)} was spent by a transaction that this node was never asked to sign: "
+            f"{spent.txid[::-1].hex()}"
+        )
         turn.notify(Notice(NO_ID, self._wallets[wallet_id].charter.name, text, UNHEARD))
 
 
 def keep_facts(ticket: Ticket, turn: Turn) -> None:
-    """Write down by which facts of the chain a request was judged, if there were any and they are new."""
-    known = ticket.judgement.chain
-    if known is None or known == ticket.facts_kept:
+    """Store the blockchain data with which a request was judged, unless there is none or it is unchanged."""
+    facts = ticket.judgement.chain
+    if facts is None or facts == ticket.facts_kept:
         return
-    ticket.facts_kept = known
-    found = [known.coins.get(coin.outpoint) for coin in ticket.subject.spend.inputs]
+    ticket.facts_kept = facts
+    coins = [facts.coins.get(coin.outpoint) for coin in ticket.subject.spend.inputs]
     entry = ChainFactsRecord(
         turn.now.wall_ms,
         ticket.request_id,
-        known.where[:500],
-        known.tip_height,
-        known.tip_at_ms,
-        known.balance_sats,
-        tuple(None if one is None else (one.height or 0, one.at_ms or 0) for one in found),
+        facts.where[:500],
+        facts.tip_height,
+        facts.tip_at_ms,
+        facts.balance_sats,
+        tuple(None if block is None else (block.height or 0, block.at_ms or 0) for block in coins),
     )
     turn.store(entry, ticket.wallet.wallet_id)

@@ -1,8 +1,9 @@
-"""Which nonces of outsiders a node has signed with: each serves one request, and no other for ever.
+"""Protection against reuse of an external signer's nonces: each nonce is bound to one request for ever.
 
-An outsider signs last, by file, and has one secret half for each nonce. Two requests with the same nonces would be two
-files, and completing both gives its key away. Within a request there may be several sessions, as nodes restart
-and two coordinators may order at once; its client lets only the first one out (`SigningView.receive_parts`).
+An external signer signs last, from a file, with one secret nonce per public nonce. Two requests with the same
+nonces would yield two files, and signing both would leak its key. One request may have several sessions,
+because nodes restart and two coordinators may order at once, but the client releases only the first
+(`SigningView.receive_parts`).
 """
 
 from __future__ import annotations
@@ -12,22 +13,26 @@ from cluster.requests.subject import Subject
 
 
 class Commitments:
-    """The request of each nonce. It rests on records that every start reads, and on no index."""
+    """The request that each external nonce is bound to. It is rebuilt from records at every start, not from an
+    index.
+    """
 
     def __init__(self) -> None:
         self._requests: dict[bytes, bytes] = {}
 
-    def add(self, kept: SessionRecord, nodes: int) -> None:
-        """This node signed with these; participants from the number `nodes` on are outsiders."""
-        for part in kept.signers:
+    def add(self, session: SessionRecord, nodes: int) -> None:
+        """Bind the external nonces of a signed session to its request. Participants from index `nodes` on are
+        external.
+        """
+        for part in session.signers:
             for pubnonce in part.pubnonces if part.participant >= nodes else ():
-                self._requests.setdefault(pubnonce, kept.request_id)
+                self._requests.setdefault(pubnonce, session.request_id)
 
-    def needs(self, kept: SessionRecord) -> bool:
-        """Whether a start must read it, however long ago its request ended: an outsider took part."""
-        return any(pubnonce in self._requests for part in kept.signers for pubnonce in part.pubnonces)
+    def needs(self, session: SessionRecord) -> bool:
+        """Return True if the session has an external signer, so start-up must replay it however old it is."""
+        return any(pubnonce in self._requests for part in session.signers for pubnonce in part.pubnonces)
 
     def serve_another(self, subject: Subject) -> bool:
-        """Whether an outsider's nonce in this request has served another one."""
+        """Return True if an external nonce in this request is already bound to another request."""
         mine = subject.request_id
         return any(self._requests.get(pubnonce, mine) != mine for pubnonce in subject.offers.pubnonces)

@@ -1,8 +1,10 @@
-"""A node's desk for drills: it checks its copy, and signs the challenge by the path by which it signs money.
+"""A node's handler for drills: it checks the client's copy of the wallet and signs a challenge as it would a
+payment.
 
-Nonces are from the vault, in memory, single-use and gone after a minute; a partial signature is on disk before it
-leaves, and the same session gets the stored bytes. There is no budget: nothing can be spent by it. The policy says
-how many drills there may be in a day. Each coordinator is given nonces of its own, so that none spoils another's.
+Nonces come from the vault, stay in memory, are used once and expire after a minute. A partial signature is
+stored before it is sent, and a repeated session gets the same bytes. A drill spends nothing, so no budget
+applies, but the policy limits drills per day. Each coordinator gets its own nonces, so that it cannot use up
+another's.
 """
 
 from __future__ import annotations
@@ -49,14 +51,15 @@ from policy.profile.profile import DEFAULT_DRILLS
 DAY_MS = 86_400_000
 
 MAX_LIVE = 8
-"""How many drills a node keeps in memory; the oldest is forgotten first."""
+"""The most drills kept in memory. The oldest is dropped first."""
 
 
 @dataclass(slots=True)
 class _Drill:
-    """One drill under way: the wallet, and of each coordinator and round the live nonces, and when they expire.
+    """A drill in progress.
 
-    `signed` is how often it was signed for each coordinator.
+    `batches` maps (coordinator, round) to the unused nonces and their expiry. `signed` counts signatures per
+    coordinator.
     """
 
     wallet: Wallet
@@ -65,13 +68,13 @@ class _Drill:
     signed: Counter[bytes] = field(default_factory=Counter)
 
 
-def _nonces_of(drill: bytes, coordinator: bytes, number: int) -> bytes:
-    """What the vault calls the nonces of a round at one coordinator."""
+def _nonce_key(drill: bytes, coordinator: bytes, number: int) -> bytes:
+    """Return the vault's key for the nonces of one round with one coordinator."""
     return tagged_hash("assent/drill/nonces/v1", round_id(drill, number), coordinator)
 
 
 class DrillHandler:
-    """Drills at one node."""
+    """Handles a node's part in drills."""
 
     def __init__(
         self,
@@ -95,7 +98,7 @@ class DrillHandler:
         self.passed_ms: dict[bytes, int] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         if isinstance(entry, DrillSigned):
             self._counted.setdefault(wallet_id, {}).setdefault(entry.drill_id, []).append(entry.policy_ms)
         elif isinstance(entry, DrillPassed):
@@ -103,7 +106,7 @@ class DrillHandler:
             self._passed.add(entry.drill_id)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle one drill letter from a coordinator; raises BadMessage when it makes no sense."""
+        """Handle a drill message from a coordinator. Raises BadMessage if it is invalid."""
         match message.body:
             case DrillPropose() as body:
                 self._propose(message, body, turn)
@@ -112,12 +115,12 @@ class DrillHandler:
             case DrillFinal() as final:
                 self._final(message, final, turn)
             case _:
-                raise BadMessage("letter-kind", f"a node has no use for a {message.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
     def forget_nonces(self) -> None:
-        """Drop every nonce in memory: the clocks jumped, so this memory may have been copied."""
+        """Wipe all drill nonces, for example because this process's memory may have been cloned."""
         for drill, live in self._live.items():
-            self._drop(drill, live)
+            self._wipe_nonces(drill, live)
 
     # One round.
 
@@ -127,18 +130,22 @@ class DrillHandler:
             raise BadMessage("drill-stranger", "the drill is not from an enrolled client")
         request = read_request(inner, self._roster.cluster_id, turn.now.wall_ms)
         if message.header.request_id != inner.header.request_id or body.round >= MAX_ROUNDS:
-            raise BadMessage("drill-id", "it is not the drill that the header names")
+            raise BadMessage(
+                "drill-id", "the drill id does not match the header, or the round is out of range"
+            )
         wallet = self._wallets.get(inner.header.wallet_id)
-        code = self._fault(wallet, request, message, turn)
+        code = self._refusal_code(wallet, request, message, turn)
         pubnonces: tuple[bytes, ...] = ()
         if not code:
-            assert wallet is not None  # else that was the fault
+            assert wallet is not None  # a missing wallet gives a refusal code
             pubnonces = self._nonces(wallet, inner, message.header.sender, body.round, turn)
         answer = DrillNonces(body.round, code or "drill-ready", pubnonces)
-        self._tell(Kind.DRILL_NONCES, answer, inner.header.wallet_id, message, turn)
+        self._reply(Kind.DRILL_NONCES, answer, inner.header.wallet_id, message, turn)
 
-    def _fault(self, wallet: Wallet | None, request: DrillRequest, message: Message, turn: Turn) -> str:
-        """Why this node takes no part; "" when it does."""
+    def _refusal_code(
+        self, wallet: Wallet | None, request: DrillRequest, message: Message, turn: Turn
+    ) -> str:
+        """Return the code with which this node declines the drill, or "" if it takes part."""
         if wallet is None or not wallet.may_sign:
             return "request-wallet"
         if request.copy != copy_digest(wallet):
@@ -153,12 +160,12 @@ class DrillHandler:
         return "" if self._may_sign(wallet.wallet_id, message, turn) else "drill-too-many"
 
     def _may_sign(self, wallet_id: bytes, message: Message, turn: Turn) -> bool:
-        """Whether one more signature of a drill is within what policy and we allow, by records and for who orders it.
+        """Return True if another drill signature is within the daily, per-drill and per-coordinator limits.
 
-        A coordinator that orders the same round for ever gets new nonces each time, and must not fill the disk.
+        A coordinator that repeats a round gets new nonces each time, and must not be able to fill the disk.
         """
         drill, coordinator = message.header.request_id, message.header.sender
-        counted, live = self._today(wallet_id, turn), self._live.get(drill)
+        counted, live = self._recent_drills(wallet_id, turn), self._live.get(drill)
         if live is not None and live.signed[coordinator] >= MAX_ROUNDS:
             return False
         if drill in counted:
@@ -166,8 +173,8 @@ class DrillHandler:
         profile = self._judge.profiles.profile_for(wallet_id)
         return len(counted) < (DEFAULT_DRILLS if profile is None else profile.drills_a_day)
 
-    def _today(self, wallet_id: bytes, turn: Turn) -> dict[bytes, list[int]]:
-        """The drills signed within a day by the policy clock, and when each time; what is older is forgotten."""
+    def _recent_drills(self, wallet_id: bytes, turn: Turn) -> dict[bytes, list[int]]:
+        """Return the signing times of each drill in the last day of the policy clock, and forget older drills."""
         since_ms = self._judge.budget_time(turn.now) - DAY_MS
         counted = {drill: at for drill, at in self._counted.get(wallet_id, {}).items() if at[0] > since_ms}
         self._counted[wallet_id] = counted
@@ -176,17 +183,17 @@ class DrillHandler:
     def _nonces(
         self, wallet: Wallet, inner: Message, coordinator: bytes, number: int, turn: Turn
     ) -> tuple[bytes, ...]:
-        """Fresh nonces for a round, or the same while they live and are unused."""
+        """Return the round's unused, unexpired nonces, generating them if there are none."""
         drill = inner.header.request_id
         live = self._live.setdefault(drill, _Drill(wallet, inner.header.expires_at_ms))
         while len(self._live) > MAX_LIVE:
             oldest = next(iter(self._live))
-            self._drop(oldest, self._live.pop(oldest))
+            self._wipe_nonces(oldest, self._live.pop(oldest))
         batch = live.batches.get((coordinator, number))
         if batch is None or batch[1] <= turn.now.wall_ms:
             task = challenge(wallet, drill, number)
             fixed = (task,) if wallet.routes[""].is_fixed else None
-            name = _nonces_of(drill, coordinator, number)
+            name = _nonce_key(drill, coordinator, number)
             pubnonces = self._vault.nonces(wallet, "", name, 1, fixed, turn.random())
             batch = live.batches[coordinator, number] = (pubnonces, turn.now.wall_ms + NONCE_LIFE_MS)
         return batch[0]
@@ -194,39 +201,39 @@ class DrillHandler:
     def _order(self, message: Message, order: DrillOrder, turn: Turn) -> None:
         drill, live = message.header.request_id, self._live.get(message.header.request_id)
         if live is None:
-            raise BadMessage("drill-unknown", "no such drill was proposed here")
+            raise BadMessage("drill-unknown", "unknown drill")
         wallet = live.wallet
         entries = tuple(self._entry(entry, wallet, drill, order.round) for entry in order.signers)
         self._check_signers(entries, wallet)
         task, signers = challenge(wallet, drill, order.round), signers_of(entries)
         session_id = wallet.session_id(round_id(drill, order.round), signers, (task,))
-        kept = self._signed.get(session_id)
-        if kept is None:
-            kept = self._sign(wallet, message, order.round, entries, session_id, turn)
-        psigs = () if kept is None else kept.psigs
-        self._tell(Kind.DRILL_PSIGS, DrillPsigs(order.round, psigs), wallet.wallet_id, message, turn)
+        record = self._signed.get(session_id)
+        if record is None:
+            record = self._sign(wallet, message, order.round, entries, session_id, turn)
+        psigs = () if record is None else record.psigs
+        self._reply(Kind.DRILL_PSIGS, DrillPsigs(order.round, psigs), wallet.wallet_id, message, turn)
 
     def _entry(self, signed: SignedMessage, wallet: Wallet, drill: bytes, number: int) -> Entry:
-        """One signer of an order, in its own signed letter for exactly this round."""
+        """Verify one signer's signed nonce for exactly this round, and return its entry."""
         message = open_inner(signed, Kind.DRILL_NONCES)
         header, body = message.header, message.body
         assert isinstance(body, DrillNonces)
         participant = wallet.charter.participant(header.sender)
         about = (header.cluster_id, header.wallet_id, header.request_id, body.round)
         if participant is None or about != (self._roster.cluster_id, wallet.wallet_id, drill, number):
-            raise BadMessage("drill-order", "a nonce that is no member's for this round")
+            raise BadMessage("drill-order", "a nonce is not from a member, or not for this round")
         if len(body.pubnonces) != 1:
-            raise BadMessage("drill-order", "a signer that takes no part")
+            raise BadMessage("drill-order", "a listed signer declined the drill")
         return Entry(participant, body.pubnonces)
 
     def _check_signers(self, entries: tuple[Entry, ...], wallet: Wallet) -> None:
         ids, route = [entry.participant for entry in entries], wallet.routes[""]
         if any(a >= b for a, b in pairwise(ids)):
-            raise BadMessage("drill-order", "the signers are not in order, or one stands twice")
+            raise BadMessage("drill-order", "the signers are unsorted or contain a duplicate")
         if wallet.charter.participant(self._me) not in ids:
             raise BadMessage("drill-order", "this node is not among the signers")
         if not frozenset(ids) <= route.nodes or not route.admits(frozenset(ids)):
-            raise BadMessage("drill-order", "they make no quorum")
+            raise BadMessage("drill-order", "the signers do not form a quorum")
 
     def _sign(
         self,
@@ -237,9 +244,9 @@ class DrillHandler:
         session_id: bytes,
         turn: Turn,
     ) -> DrillSigned | None:
-        """Sign one session, once, and write it down; None when the nonce is gone."""
+        """Sign one session and store the result. Return None if the nonce is gone or signing is not allowed."""
         drill, coordinator = message.header.request_id, message.header.sender
-        live, name = self._live[drill], _nonces_of(drill, coordinator, number)
+        live, name = self._live[drill], _nonce_key(drill, coordinator, number)
         batch = live.batches.pop((coordinator, number), None)
         if self._heads.held(wallet.wallet_id) is not None:
             self._vault.forget(wallet.wallet_id, name)
@@ -259,44 +266,44 @@ class DrillHandler:
         except NoncesGone:
             return None
         policy_ms = self._judge.budget_time(turn.now)
-        kept = DrillSigned(turn.now.wall_ms, drill, number, session_id, batch[0], psigs, policy_ms)
-        self._signed[session_id] = kept
+        record = DrillSigned(turn.now.wall_ms, drill, number, session_id, batch[0], psigs, policy_ms)
+        self._signed[session_id] = record
         live.signed[coordinator] += 1
-        turn.store(kept, wallet.wallet_id)
-        return kept
+        turn.store(record, wallet.wallet_id)
+        return record
 
-    # Its end.
+    # The result.
 
     def _final(self, message: Message, final: DrillFinal, turn: Turn) -> None:
-        """A drill went well for this node where a round that it signed verifies; no other end is any."""
+        """Record the drill as passed if a round that includes this node has a valid signature."""
         live = self._live.get(message.header.request_id)
         if live is None:
             return
         drill, wallet = message.header.request_id, live.wallet
         me = wallet.charter.participant(self._me)
         mine = [done for done in final.rounds if me in done.participants]
-        whole = next((done for done in mine if proves(wallet, drill, done)), None)
-        if mine and whole is None:
-            raise BadMessage("drill-invalid", "a signature that is none of this drill")
-        if whole is not None and drill not in self._passed:  # one that was forgotten may be brought back
-            turn.store(DrillPassed(turn.now.wall_ms, drill, whole.participants), wallet.wallet_id)
+        verified = next((done for done in mine if proves(wallet, drill, done)), None)
+        if mine and verified is None:
+            raise BadMessage("drill-invalid", "the drill's signature is invalid")
+        if verified is not None and drill not in self._passed:  # a forgotten drill can be proposed again
+            turn.store(DrillPassed(turn.now.wall_ms, drill, verified.participants), wallet.wallet_id)
 
     def tick(self, turn: Turn) -> None:
-        """Destroy nonces that are too old, and forget what is over."""
+        """Wipe expired nonces and forget expired drills."""
         for drill, live in list(self._live.items()):
             if any(until_ms <= turn.now.wall_ms for _, until_ms in live.batches.values()):
-                self._drop(drill, live)
+                self._wipe_nonces(drill, live)
             if live.until_ms + DRILL_LIFE_MS < turn.now.wall_ms:
                 del self._live[drill]
-        self._signed = {key: kept for key, kept in self._signed.items() if kept.drill_id in self._live}
+        self._signed = {key: record for key, record in self._signed.items() if record.drill_id in self._live}
 
-    def _drop(self, drill: bytes, live: _Drill) -> None:
+    def _wipe_nonces(self, drill: bytes, live: _Drill) -> None:
         for coordinator, number in live.batches:
-            self._vault.forget(live.wallet.wallet_id, _nonces_of(drill, coordinator, number))
+            self._vault.forget(live.wallet.wallet_id, _nonce_key(drill, coordinator, number))
         live.batches.clear()
 
     @staticmethod
-    def _tell(
+    def _reply(
         kind: Kind, body: DrillNonces | DrillPsigs, wallet_id: bytes, message: Message, turn: Turn
     ) -> None:
         turn.send(

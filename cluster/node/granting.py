@@ -1,4 +1,4 @@
-"""What the owner says of grants: a new one, or the end of one."""
+"""The owner's commands to add or revoke a grant."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from cluster.node.owner_commands import GrantEnded, GrantGiven
 from cluster.records.journal import GrantRecord, GrantRevoked
 
 
-def heed_grant(said: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenHandler, turn: Turn) -> None:
-    """Take a grant or end one; ValueError for one that makes no sense. What is open is to be judged again."""
+def heed_grant(command: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenHandler, turn: Turn) -> None:
+    """Store a new grant or a revocation, or raise ValueError. The caller must then judge open requests again."""
     now_ms = turn.now.wall_ms
     entry: GrantRecord | GrantRevoked
-    if isinstance(said, GrantGiven):
-        wallet_id = grants.check_new(said.grant, said.signature, keygen.roles_of, now_ms).wallet_id
-        entry = GrantRecord(now_ms, said.grant, said.signature)
+    if isinstance(command, GrantGiven):
+        wallet_id = grants.check_new(command.grant, command.signature, keygen.roles_of, now_ms).wallet_id
+        entry = GrantRecord(now_ms, command.grant, command.signature)
     else:
-        wallet_id = grants.find(said.grant_id).wallet_id
-        entry = GrantRevoked(now_ms, said.grant_id)
+        wallet_id = grants.find(command.grant_id).wallet_id
+        entry = GrantRevoked(now_ms, command.grant_id)
     turn.store(entry, wallet_id)

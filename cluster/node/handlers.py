@@ -1,4 +1,4 @@
-"""What a node is made of: its desks, and how records change them, as they are written and at a restart."""
+"""A node's handlers, and the application of records to them, both live and during replay at start-up."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class _Handler(Protocol):
 
 
 class Handlers:
-    """The state of one node; `Node` adds the doors by which events come in."""
+    """The state of a node. `Node` adds the entry points for events."""
 
     def __init__(
         self,
@@ -62,9 +62,9 @@ class Handlers:
         rescuers: Iterable[bytes] = (),
         anchored: Anchored = NO_ANCHOR,
     ) -> None:
-        """Read the records again, in order; raises ValueError when one of them makes no sense.
+        """Build the handlers and replay the records. Raises ValueError if a record is invalid.
 
-        `rescuers` are members of the roster whom the owner lets gather a rescue, and nothing else.
+        `rescuers` are roster members that the owner allows to coordinate a rescue and nothing else.
         """
         self.roster = roster
         self.me = identity.public
@@ -73,13 +73,13 @@ class Handlers:
         self._rescuers = frozenset(rescuers) - frozenset(coordinators)
         self._coordinators = (*coordinators, *sorted(self._rescuers))
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
-        # Heartbeats prove by their echoes that they are of now.
+        # Heartbeats prove their freshness by their echoes, so their expiry is not checked.
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
         self._vault = vault
         self._judge = judge
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
-        wallets, self._chain = self.keygen.wallets, records
+        wallets, self._log = self.keygen.wallets, records
         self.heads = HeadHandler(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
         self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
@@ -99,7 +99,7 @@ class Handlers:
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
         self._rest = Rest()
-        self._read_again()
+        self._replay()
 
     def _by_kind(self) -> dict[int, _Handler]:
         return {
@@ -113,7 +113,7 @@ class Handlers:
         }
 
     def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
-        """Whether a start must read a record that is older than a snapshot."""
+        """Return True if a snapshot must retain this record for replay."""
         match entry:
             case ClockRecord() | ComplaintRecord() | SnapshotRecord() | ChainFactsRecord():
                 return False
@@ -132,10 +132,10 @@ class Handlers:
             case _:
                 return self.signing.tickets.needs(entry)
 
-    def _read_again(self) -> None:
-        """Take the records of earlier runs into account, in order, and then what only the last of them settles."""
+    def _replay(self) -> None:
+        """Replay the stored records in order, then finish the state that depends on all of them."""
         newest_ms = 0
-        for record, head in self._chain.standing():
+        for record, head in self._log.standing():
             with sense_made_of(record, head.height - 1):
                 entry = read(record)
                 self._apply(entry, record.wallet_id)
@@ -147,7 +147,7 @@ class Handlers:
         self.signing.tickets.settle(newest_ms)
 
     def _apply(self, entry: Entry, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to every handler, live or during replay."""
         self.keygen.apply(entry, wallet_id)
         self.signing.tickets.apply(entry, wallet_id)
         if isinstance(entry, SignedRecord):

@@ -1,8 +1,8 @@
-"""How a node takes part in making a key: the owner's yes, the ChillDKG steps, the copy, the last word.
+"""A node's part in key generation: the owner's consent, the ChillDKG steps, backup confirmation and completion.
 
-Once message 2 is on disk the node is undecided: it repeats the stored bytes and finishes only from the certificate
-or the recovery data, never by running a step again. What it found wrong in a session it says again too: a step that
-failed cannot be taken twice, and on a slow line the coordinator asks twice.
+Once message 2 is stored, the node is undecided. It resends the stored bytes, never reruns a step, and finishes
+only from the certificate or the recovery data. It also resends any fault that it found, because a failed step
+cannot be rerun and the coordinator may ask twice over a slow connection.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from taproot import check_own_descriptor
 
 
 class KeygenHandler:
-    """The keygen half of a node; it owns the wallets that exist."""
+    """Handles a node's key generation, and owns its wallets."""
 
     def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault) -> None:
         self._roster = roster
@@ -59,57 +59,59 @@ class KeygenHandler:
         self.wallets = self._plans.wallets
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         self._plans.apply(entry, wallet_id)
 
-    # What the coordinator brings.
+    # Messages from the coordinator.
 
     def receive(self, msg: Message, turn: Turn) -> None:
-        """Handle one keygen letter from a coordinator; raises BadMessage when it makes no sense."""
+        """Handle a key generation message from a coordinator. Raises BadMessage if it is invalid."""
         match msg.body:
             case KeygenPropose(request=request):
                 self._propose(msg, request, turn)
             case KeygenStart(consents=consents):
                 self._start(msg, consents, turn)
             case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_COORDINATOR1:
-                self._second(msg, message, turn)
+                self._send_second_message(msg, message, turn)
             case KeygenMessage(message=message) if msg.header.kind is Kind.KEYGEN_INVESTIGATION:
                 self._investigate(msg, message, turn)
             case KeygenCertificate():
                 self._certificate(msg, msg.body, turn)
             case KeygenFault(code=code):
-                self._called_off(msg, code, turn)
+                self._abort(msg, code, turn)
             case KeygenFinal():
                 self._final(msg, msg.body, turn)
             case _:
-                raise BadMessage("letter-kind", f"a node has no use for a {msg.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node does not accept {msg.header.kind.name} messages")
 
     def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
         inner = open_inner(request, Kind.KEYGEN_REQUEST)
         if self._roster.client(inner.header.sender) is None:
             raise BadMessage("keygen-stranger", "the proposal is not from an enrolled client")
         if inner.header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("letter-cluster", "the proposal is about another cluster")
+            raise BadMessage("letter-cluster", "the proposal belongs to another cluster")
         assert isinstance(inner.body, KeygenRequest)
-        exact = inner.body.charter
-        subject = digest(exact)
-        plan = self.plans.get(subject)
+        charter_bytes = inner.body.charter
+        charter_digest = digest(charter_bytes)
+        plan = self.plans.get(charter_digest)
         if plan is None:
             if inner.header.expires_at_ms < turn.now.wall_ms:
-                self._fault(message, "keygen-expired", (), turn)  # late is nobody's fault
+                self._reply_fault(message, "keygen-expired", (), turn)  # lateness is not misbehaviour
                 return
             try:
-                charter = self._plans.consider(exact, turn.now.wall_ms)
+                charter = self._plans.consider(charter_bytes, turn.now.wall_ms)
             except BadMessage as bad:
-                self._fault(message, bad.code, (), turn)  # else the client would wait for this owner in vain
+                self._reply_fault(
+                    message, bad.code, (), turn
+                )  # or the client would keep waiting for this owner
                 raise
-            turn.store(CharterRecord(turn.now.wall_ms, request, exact), charter.wallet_id)
-            plan = self.plans[subject]
+            turn.store(CharterRecord(turn.now.wall_ms, request, charter_bytes), charter.wallet_id)
+            plan = self.plans[charter_digest]
             turn.ask(self.question(plan))
         self._repeat(plan, message.header.sender, turn)
 
     def _repeat(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
-        """Say again whatever this stage has to say."""
+        """Send the message that belongs to the plan's current stage, if there is one."""
         if plan.stage in {Stage.AGREED, Stage.RUNNING}:
             self._send(
                 Kind.KEYGEN_CONSENT,
@@ -142,32 +144,33 @@ class KeygenHandler:
             self._repeat(plan, message.header.sender, turn)
             return
         if session_id == NO_ID:
-            raise BadMessage("keygen-session", "it names no session")
+            raise BadMessage("keygen-session", "the session id is missing")
         if plan.session_id != session_id:
             try:
-                plan.message1 = self._first(plan, session_id, turn)
+                plan.message1 = self._first_message(plan, session_id, turn)
             except KeygenTrouble as trouble:
                 self._fail(message, plan, trouble, turn)
                 return
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
         self._send(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, message.header.sender, turn)
 
-    def _first(self, plan: Plan, session_id: bytes, turn: Turn) -> bytes:
+    def _first_message(self, plan: Plan, session_id: bytes, turn: Turn) -> bytes:
         entropy = self._vault.unseal(plan.charter.wallet_id, plan.dealt) if plan.dealt else turn.random()
         return self._vault.keygen_start(plan.charter, session_id, entropy, known_keys(self.wallets))
 
     def deal_ahead(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
-        """An offline node gives its first message with its consent, and makes the very same again for the second.
+        """Send an air-gapped signer's first message along with its consent, which saves a round trip.
 
-        That is no more than a coordinator could do by repeating it; the second is still given only once.
+        The randomness is stored sealed, so the same message can be rebuilt for the second step. A coordinator
+        gains no more from this than from replaying the message, and message 2 is still produced only once.
         """
         if not plan.dealt:
             sealed = self._vault.seal(plan.charter.wallet_id, turn.random(), turn.random())
             turn.store(KeygenDealt(turn.now.wall_ms, plan.digest, sealed), plan.charter.wallet_id)
-        message = KeygenMessage(self._first(plan, NO_ID, turn))
+        message = KeygenMessage(self._first_message(plan, NO_ID, turn))
         self._send(Kind.KEYGEN_MESSAGE1, message, plan, coordinator, turn, session=False)
 
-    def _second(self, msg: Message, message: bytes, turn: Turn) -> None:
+    def _send_second_message(self, msg: Message, message: bytes, turn: Turn) -> None:
         plan = self._plans.of(msg)
         coordinator = msg.header.sender
         if plan.stage is Stage.UNDECIDED and plan.session_id == msg.header.session_id:
@@ -177,11 +180,11 @@ class KeygenHandler:
             turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
             return
         if plan.stage is not Stage.RUNNING or plan.session_id != msg.header.session_id:
-            self._fault(msg, "keygen-lost", (), turn)
+            self._reply_fault(msg, "keygen-lost", (), turn)
             return
         if any(p.charter.index == plan.charter.index and p.stage in SIGNED for p in self.plans.values()):
-            # Recovery data names host keys, not wallets: with two transcripts signed by one host key, either
-            # would pass for both wallets, and one key would answer to two policies.
+            # Recovery data names host keys, not wallets. If one host key signed two transcripts, either would
+            # be valid for both wallets, and one key would be governed by two policies.
             self._fail(msg, plan, KeygenTrouble("keygen-index"), turn)
             return
         try:
@@ -206,7 +209,7 @@ class KeygenHandler:
             turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
             return
         if plan.stage is not Stage.RUNNING or plan.session_id != msg.header.session_id:
-            self._fault(msg, "keygen-lost", (), turn)
+            self._reply_fault(msg, "keygen-lost", (), turn)
             return
         try:
             trouble = self._vault.keygen_investigate(plan.charter, plan.session_id, message)
@@ -222,7 +225,7 @@ class KeygenHandler:
         try:
             wallet, recovery_data = self._finish(plan, message.header.session_id, body)
         except KeygenTrouble as trouble:
-            self._fault(message, trouble.code, trouble.culprits, turn)
+            self._reply_fault(message, trouble.code, trouble.culprits, turn)
             return
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
         self._plans.just_made = wallet
@@ -230,7 +233,9 @@ class KeygenHandler:
         turn.ask(self.question(plan))
 
     def _finish(self, plan: Plan, session_id: bytes, body: KeygenCertificate) -> tuple[Wallet, bytes]:
-        """The wallet, from this session's certificate if its state is still in memory, else by recovery."""
+        """Return the wallet and its recovery data, from the certificate if the session is in memory, else by
+        recovery.
+        """
         if session_id == plan.session_id and self._vault.keygen_runs(plan.charter, session_id):
             recovery_data = self._vault.keygen_finish(plan.charter, session_id, body.message)
         else:
@@ -242,10 +247,10 @@ class KeygenHandler:
             raise KeygenTrouble("keygen-addresses") from None
         return wallet, recovery_data
 
-    def _called_off(self, message: Message, code: str, turn: Turn) -> None:
-        """The coordinator says that the session ended; only a node that has not sent message 2 may believe it."""
+    def _abort(self, message: Message, code: str, turn: Turn) -> None:
+        """Handle the coordinator's abort of a session. It is ignored once this node has sent message 2."""
         if message.header.request_id not in self.plans:
-            return  # it was proposed and ended while this node was away
+            return  # the session began and ended while this node was unreachable
         plan = self._plans.of(message)
         if plan.stage is Stage.RUNNING and plan.session_id == message.header.session_id:
             self._vault.keygen_drop(plan.charter)
@@ -255,7 +260,7 @@ class KeygenHandler:
     def _final(self, message: Message, body: KeygenFinal, turn: Turn) -> None:
         plan = self._plans.of(message)
         if plan.stage is Stage.COMPLETE:
-            return  # an answer would be answered again, for ever
+            return  # a reply would start an endless exchange
         if plan.stage is not Stage.COPIED:
             self._repeat(plan, message.header.sender, turn)
             return
@@ -264,13 +269,15 @@ class KeygenHandler:
             raise BadMessage("keygen-acks", "an acknowledgement is missing or for other recovery data")
         turn.store(WalletComplete(turn.now.wall_ms, body.acks), plan.charter.wallet_id)
 
-    # What the owner says.
+    # Owner commands.
 
     def answer(self, subject: bytes, yes: bool, turn: Turn) -> str:
-        """The owner's answer to a proposed wallet, and the stage it is in now; ValueError when none is awaited."""
+        """Store the owner's reply to a proposed wallet and return the new stage. Raises ValueError if none is due."""
         plan = self.plans[subject]
         if plan.stage is not Stage.PROPOSED:
-            raise ValueError(f"the proposed wallet is {plan.stage}: there is nothing left to answer")
+            raise ValueError(
+                f"the proposed wallet is {plan.stage}, so it can no longer be approved or rejected"
+            )
         if plan.expires_at_ms < turn.now.wall_ms:
             raise ValueError("the proposal has expired")
         turn.store(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
@@ -279,10 +286,13 @@ class KeygenHandler:
         return plan.stage
 
     def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes, turn: Turn) -> str:
-        """The owner shows a copy; ValueError unless its charter, recovery data and addresses are this wallet's."""
+        """Acknowledge the owner's backup and return the new stage.
+
+        Raises ValueError unless the backup's charter, recovery data and addresses match the wallet.
+        """
         wallet = self.wallets.get(wallet_id)
         if wallet is None or wallet.acknowledgement != acknowledgement:
-            raise ValueError("the copy is not of this wallet")
+            raise ValueError("the backup does not match this wallet")
         plan = self._plans.of_wallet(wallet_id)
         if plan.stage is Stage.MADE:
             ack = self._vault.acknowledge(wallet, turn.random())
@@ -292,64 +302,68 @@ class KeygenHandler:
         return plan.stage
 
     def question(self, plan: Plan) -> Question:
-        """What the owner is asked at this stage, in words."""
+        """Return the question for the owner at the plan's current stage."""
         charter = plan.charter
         names = participant_names(charter, self._roster)
         members = ", ".join(names[i] for i in charter.cosigners)
         lines: tuple[str, ...] = (
             f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
             f"{charter.network}",
-            *charter_lines(charter, self._roster, {one: w.charter.t for one, w in self.wallets.items()}),
-            "compare its twelve words with every other owner before you say yes",
+            *charter_lines(
+                charter, self._roster, {wallet_id: w.charter.t for wallet_id, w in self.wallets.items()}
+            ),
+            "compare its fingerprint with every other owner before you approve",
         )
         if plan.stage is Stage.MADE:
             lines = (
-                f"wallet {charter.name} exists: make a copy with `assent backup show --wallet {charter.name}`, "
-                "then show it to `assent backup check`",
-                "no address is shown before every owner has confirmed a copy",
+                f"wallet {charter.name} was created: back it up with `assent backup show --wallet {charter.name}`, "
+                "then verify the backup with `assent backup check`",
+                "no address is shown until every owner has verified a backup",
             )
         return Question(plan.digest, charter.name, lines, plan.expires_at_ms)
 
     @property
     def begun(self) -> tuple[Plan, ...]:
-        """The wallets whose key exists, or may: of very many the newest, and those that are not complete first."""
+        """The plans whose key exists or may exist. Beyond `MAX_GREETED`, incomplete and then newer plans are
+        preferred.
+        """
         stages = {Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE}
-        found = [plan for plan in self.plans.values() if plan.stage in stages]
-        if len(found) > MAX_GREETED:
-            found.sort(key=lambda plan: plan.stage is not Stage.COMPLETE)
-        return tuple(found[-MAX_GREETED:])
+        plans = [plan for plan in self.plans.values() if plan.stage in stages]
+        if len(plans) > MAX_GREETED:
+            plans.sort(key=lambda plan: plan.stage is not Stage.COMPLETE)
+        return tuple(plans[-MAX_GREETED:])
 
     def roles_of(self, wallet_id: bytes) -> tuple[str, ...]:
-        """The roles of a wallet's nodes; none where there is no such wallet here."""
+        """Return the roles of a wallet's nodes, or nothing if the wallet is unknown."""
         wallet = self.wallets.get(wallet_id)
-        found = () if wallet is None else wallet.charter.members
-        nodes = [self._roster.node(member.identity) for member in found]
+        members = () if wallet is None else wallet.charter.members
+        nodes = [self._roster.node(member.identity) for member in members]
         return tuple(node.role for node in nodes if node is not None)
 
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
-        """Everything that waits for the owner."""
+        """Return the proposals and backup confirmations that wait for the owner."""
         return tuple(
             self.question(plan)
             for plan in self.plans.values()
             if plan.stage is Stage.MADE or (plan.stage is Stage.PROPOSED and plan.expires_at_ms >= wall_ms)
         )
 
-    # Small things.
+    # Helpers.
 
     def _index(self, plan: Plan) -> int:
         index = plan.charter.participant(self._me)
-        assert index is not None  # checked when the charter was considered
+        assert index is not None  # checked by Plans.consider
         return index
 
     def _fail(self, message: Message, plan: Plan, trouble: KeygenTrouble, turn: Turn) -> None:
-        """The session ends without a key here; why, and who is to blame, is said as often as it is asked."""
+        """End the session without a key, and report the fault. The report is repeated whenever it is asked for."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
         turn.store(failed, plan.charter.wallet_id)
         plan.fault = KeygenFault(trouble.code, trouble.culprits)
         turn.reply(message, Kind.KEYGEN_FAULT, plan.fault)
 
-    def _fault(self, message: Message, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
+    def _reply_fault(self, message: Message, code: str, culprits: tuple[int, ...], turn: Turn) -> None:
         turn.reply(message, Kind.KEYGEN_FAULT, KeygenFault(code, culprits))
 
     def _send(
@@ -375,5 +389,5 @@ class KeygenHandler:
 
 
 def plan_life(plan: Plan, turn: Turn) -> int:
-    """A consent is good for as long as the proposal is, in milliseconds from now."""
+    """Return the proposal's remaining lifetime in milliseconds, which is also the lifetime of a consent."""
     return max(0, plan.expires_at_ms - turn.now.wall_ms)

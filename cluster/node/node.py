@@ -1,7 +1,9 @@
-"""A node: holds one share, reads every transaction itself, judges it by its own policy, and only then signs.
+"""The signing node: it holds one share, parses every transaction itself, and signs only what its own policy
+approves.
 
-A pure machine with three doors: `receive` for letters, `answer` for its owner, `tick` for time. Each returns one
-Step, whose records are on disk before any of its letters leaves.
+`Node` is a state machine without I/O. Its main entry points are `receive` for messages, `answer` for owner
+commands and `tick` for timers. Each returns a Step, whose records are committed before any of its messages is
+sent.
 """
 
 from __future__ import annotations
@@ -41,17 +43,17 @@ from cluster.records.standing import snapshot_of
 from cluster.wallets.scheme_table import SCHEMES
 
 HELLO_EVERY_MS = 5_000
-"""How often a node says that it is there."""
+"""The interval between a node's Hello messages."""
 
 MAX_CLOCK_JUMP_MS = 5_000
-"""A larger jump of the wall clock against the monotonic one drops every nonce in memory."""
+"""If the wall clock jumps further than this against the monotonic clock, all nonces are wiped."""
 
 
 class Node(Handlers):
-    """One node of one cluster, over the records of its earlier runs."""
+    """The state machine of one node, restored from its record log."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """The first step after a start: remember it, say Hello, put what still waits for the owner."""
+        """Run the first step: store a boot record, send Hello, and repeat the owner's open questions."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         self.heads.start(turn)
@@ -61,7 +63,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """A letter arrived from the holder of an identity key; whatever is wrong with it is a complaint."""
+        """Handle a message from the identity key `sender`. An invalid message becomes a complaint, not an exception."""
         turn = self._turn(now, entropy)
         try:
             self.handle(sender, message, signature, turn)
@@ -70,7 +72,7 @@ class Node(Handlers):
         return self._step(turn)
 
     def answer(self, answer: OwnerSays, now: Now, entropy: bytes) -> Step:
-        """The owner speaks. Raises NothingToAnswer, with nothing changed, when there is nothing to answer."""
+        """Handle an owner command. Raises NothingToAnswer, with the state unchanged, if it cannot be carried out."""
         turn = self._turn(now, entropy)
         try:
             if isinstance(answer, CopyShown):
@@ -80,7 +82,7 @@ class Node(Handlers):
                 if self.policies.propose(texts, answer.wallet_id, turn):
                     self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, ClockConfirmed):
-                self._receive_of_clock(turn)
+                self._confirm_clock(turn)
             elif isinstance(answer, QuarantineEnded):
                 self.heads.end(answer.peer, turn)
             elif isinstance(answer, Freeze | Thaw):
@@ -90,7 +92,7 @@ class Node(Handlers):
                 heed_grant(answer, self._judge.grants, self.keygen, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, Drafting | AddressesUsed):
-                self._store(answer, turn)
+                self._store_setting(answer, turn)
             elif self.policies.knows(answer.subject):
                 self.policies.answer(answer.subject, answer.yes, turn)
             elif answer.subject in self.keygen.plans:
@@ -98,33 +100,33 @@ class Node(Handlers):
             elif answer.subject in self.signing.tickets.whole:
                 self.signing.verdicts.answer(answer, turn)
             elif (ended := self.signing.tickets.trace(answer.subject)) is not None:
-                raise ValueError(f"the request is {ended.state}: there is nothing left to answer")
+                raise ValueError(f"the request is {ended.state}, so it can no longer be approved or rejected")
             else:
-                raise ValueError("nothing of that id is known here")
+                raise ValueError("this node has no request, proposed wallet or policy change with that id")
         except ValueError as error:
             raise NothingToAnswer(str(error)) from None
         return self._end(turn)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Time has passed: renew, expire, say Hello."""
+        """Run the timers: renew approvals, expire requests and send Hello."""
         return self._end(self._turn(now, entropy))
 
     def receive_chain(self, news: ChainNews, now: Now, entropy: bytes) -> Step:
-        """The node's own source tells of the chain of blocks: what is open is judged by that."""
+        """Handle a report from the node's chain backend, and judge open requests again."""
         turn = self._turn(now, entropy)
         self.chain.receive(news, turn)
         self.signing.verdicts.judge_all(turn, quietly=True)
         return self._end(turn)
 
     def copied(self, now: Now, entropy: bytes) -> Step:
-        """The machine that this runs on is a copy, or was put back: no nonce of before may be used."""
+        """Wipe all nonces and alert the owner, because this virtual machine was cloned or restored from a snapshot."""
         turn = self._turn(now, entropy)
         self.signing.copied(turn)
         self.drills.forget_nonces()
         return self._end(turn)
 
     def heed_vault(self, now: Now, entropy: bytes) -> Step:
-        """The owner took the share back: its nonces are gone, and what is open is judged by that."""
+        """Wipe all nonces and judge open requests again, because the owner has locked the share."""
         turn = self._turn(now, entropy)
         self.signing.forget_nonces()
         self.drills.forget_nonces()
@@ -132,7 +134,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Put away what has ended, so that neither memory nor the next start grows with it (`cluster.records`)."""
+        """Store a snapshot that archives ended requests, which bounds memory use and start-up time."""
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.counts_away(), self.heads.deeds, self._judge.choose(now)
@@ -147,31 +149,32 @@ class Node(Handlers):
                 booked=booked,
             )
         )
-        # The newest time on record may have been that of a signature.
+        # The latest stored policy time may be in a signature record that was just archived.
         turn.store(ClockRecord(now.wall_ms, self._judge.budget_time(now)))
-        # Nothing is judged in this step: what was put away is found only once the snapshot is on the disk.
+        # Judge nothing in this step, because archived records can be looked up only once the snapshot is
+        # committed.
         self.heads.grow(turn.stored)
         self.head = turn.head
         return turn.step(now.monotonic_ms)
 
-    def damaged(self, what: str, now: Now, entropy: bytes) -> Step:
-        """Its records were found altered, `what` says where: nothing is signed until the owner has dealt with it."""
+    def damaged(self, description: str, now: Now, entropy: bytes) -> Step:
+        """Stop signing until the owner intervenes, because the stored records were found to be altered."""
         turn = self._turn(now, entropy)
-        self.heads.damaged(what, turn)
+        self.heads.damaged(description, turn)
         return self._end(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """The owner asks for a bundle, or hands in an offline node's answer; `courier` hears what comes of it."""
+        """Request a bundle, or submit an air-gapped signer's answer. The result arrives in `courier`."""
         return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
 
     def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
-        """One step of a visit to this node (`cluster.offline`); no letter on the wire leads here."""
+        """Run `act` as one step, for air-gapped signing (`cluster.offline`). No network message reaches this."""
         turn = self._turn(now, entropy)
         act(turn)
         return self._end(turn)
 
     def questions(self, now: Now) -> tuple[Question, ...]:
-        """Everything that waits for the owner."""
+        """Return every question that waits for the owner."""
         return (
             *self.keygen.questions(now.wall_ms),
             *self.signing.verdicts.questions(now.wall_ms),
@@ -179,30 +182,32 @@ class Node(Handlers):
         )
 
     def plan(self, subject: bytes) -> Plan | None:
-        """The proposed wallet of this id, if there is one."""
+        """Return the proposed wallet with this charter digest, or None."""
         return self.keygen.plans.get(subject)
 
     def ticket(self, subject: bytes) -> Ticket | None:
-        """The request of this id, if there is one that is kept whole."""
+        """Return the request with this id, or None if it is unknown or only its trace remains."""
         return self.signing.tickets.whole.get(subject)
 
-    # Inside.
+    # Internals.
 
-    def _store(self, said: Drafting | AddressesUsed, turn: Turn) -> None:
-        """Put a draft in the shadow of the policy, or end that; or count addresses as used. Nothing decided changes."""
-        if isinstance(said, AddressesUsed):
-            self._holding.send_used(said, turn)
+    def _store_setting(self, command: Drafting | AddressesUsed, turn: Turn) -> None:
+        """Set or remove the shadow policy, or mark addresses as used. Neither changes a verdict."""
+        if isinstance(command, AddressesUsed):
+            self._holding.send_used(command, turn)
             return
-        if said.wallet_id != NO_WALLET and said.wallet_id not in self.keygen.wallets:
-            raise ValueError("no such wallet exists here")
-        if said.text:
-            texts = Texts(said.text, said.base, said.payees)
-            self._judge.profiles.weigh(texts, said.wallet_id)
-            said = Drafting(said.text, said.base, said.wallet_id, self._judge.profiles.lists_of(texts))
-        turn.store(said.entry(turn.now.wall_ms), said.wallet_id)
+        if command.wallet_id != NO_WALLET and command.wallet_id not in self.keygen.wallets:
+            raise ValueError("this node has no such wallet")
+        if command.text:
+            texts = Texts(command.text, command.base, command.payees)
+            self._judge.profiles.weigh(texts, command.wallet_id)
+            command = Drafting(
+                command.text, command.base, command.wallet_id, self._judge.profiles.lists_of(texts)
+            )
+        turn.store(command.entry(turn.now.wall_ms), command.wallet_id)
 
-    def _receive_of_clock(self, turn: Turn) -> None:
-        """The owner's word sets the clock, and shortens no cooldown and no freeze."""
+    def _confirm_clock(self, turn: Turn) -> None:
+        """Apply the owner's confirmation of the clock without shortening any cooldown or freeze."""
         gained_ms = self._clocks.confirm(turn, by_peers=False)
         self.policies.own.clock_set(gained_ms, turn)
         self.freezes.clock_set(gained_ms, turn)
@@ -215,7 +220,7 @@ class Node(Handlers):
         )
 
     def _watch_clocks(self, now: Now) -> None:
-        """A jump between the clocks may mean that this memory was copied or slept: its nonces must not live on."""
+        """Wipe all nonces after a clock jump or a suspend, since the process's memory may have been cloned."""
         last, self._last = self._last or now, now
         jumped_ms = (now.wall_ms - now.monotonic_ms) - (last.wall_ms - last.monotonic_ms)
         if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) > MAX_CLOCK_JUMP_MS:
@@ -225,13 +230,13 @@ class Node(Handlers):
         self._judge.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
-        """The end of an event that may concern every desk."""
+        """Finish an event that may affect any handler."""
         self._rest.disturb()
         return self._step(turn)
 
     def _step(self, turn: Turn) -> Step:
         now = turn.now
-        if self._judge.clock_in_doubt:  # what is signed in doubt is marked so in the same commit
+        if self._judge.clock_in_doubt:  # spends signed under an untrusted clock are marked in the same commit
             self._rest.disturb()
         rest_due = self._rest.tick(self._wake_handlers, turn)
         due = self.signing.verdicts.tick(turn)
@@ -278,9 +283,9 @@ class Node(Handlers):
         )
 
     def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
-        """Take a coordinator's letter, from the wire or out of a bundle; BadMessage says what is wrong with it."""
+        """Verify and dispatch a coordinator's message, from the network or a bundle. Raises BadMessage if invalid."""
         if sender not in self._coordinators:
-            raise BadMessage("letter-stranger", "a node listens only to its coordinators")
+            raise BadMessage("letter-stranger", "a node accepts messages only from its coordinators")
         opened = open_message(message, signature, sender)
         if "coordinator" not in KINDS[opened.header.kind].senders:
             raise BadMessage("letter-role", f"a coordinator may not send a {opened.header.kind.name}")
@@ -300,7 +305,10 @@ class Node(Handlers):
             self._rest.disturb()
         if isinstance(message.body, Hello):
             if message.body.protocol != PROTOCOL_VERSION or message.body.schemes != SCHEMES:
-                raise BadMessage("version-mismatch", "the coordinator speaks other versions")
+                raise BadMessage(
+                    "version-mismatch",
+                    "the coordinator uses a different protocol version or signature schemes",
+                )
             self.policies.greeted(message, turn)
         elif kind in self._handlers:
             self._handlers[kind].receive(message, turn)

@@ -1,6 +1,7 @@
-"""How a node answers an order: it checks every signer alone, judges once more, signs, remembers, and only then answers.
+"""A node's handling of signing orders: verify every signer, judge the request again, sign, store, then reply.
 
-Nothing is signed without a policy check of that moment, and the same session is answered with the stored bytes.
+The policy is evaluated immediately before every signature. A repeated session gets the stored partial
+signatures.
 """
 
 from __future__ import annotations
@@ -38,11 +39,11 @@ from policy.judging import tags
 from policy.quorum import Seat
 
 SIGNER_DOUBTED = "signer-doubted"
-"""An order names a node of which two live, or whose chain lost records: others may sign instead."""
+"""The code for an order that includes a cloned or rolled-back node. Another quorum may sign instead."""
 
 
 class Orders:
-    """The orders that a node is given, and its partial signatures."""
+    """Handles a node's signing orders and the results of its requests."""
 
     def __init__(
         self,
@@ -63,11 +64,13 @@ class Orders:
         self._beats = beats
 
     def order(self, message: Message, order: Order, turn: Turn) -> None:
-        """Sign the session that is ordered, once; or say what stands against it."""
+        """Sign the ordered session at most once, or reply with the reason for not signing."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
         order_digest = digest(encode(order))
-        stored = next((kept for kept in ticket.signed.values() if kept.order_digest == order_digest), None)
+        stored = next(
+            (record for record in ticket.signed.values() if record.order_digest == order_digest), None
+        )
         if stored is not None:
             self._send_psigs(ticket, stored, message.header.sender, turn)
             return
@@ -78,17 +81,17 @@ class Orders:
         except BadMessage as bad:
             if bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
-            gone(message, bad.code, turn)  # slowness is nobody's fault, and others wait for an answer
+            gone(message, bad.code, turn)  # lateness is not misbehaviour, and others wait for a reply
             return
         fault = self._fault_of(ticket, approvals, message.header.sender, holder, turn)
-        stored = self._stored(ticket, approvals, signers)
+        stored = self._stored_signatures(ticket, approvals, signers)
         if stored is not None:
             self._send_psigs(ticket, stored, message.header.sender, turn)
             return
         offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
         doubted = self._beats.approved((a.verdict_letter for a in approvals), turn, offline)
         if doubted:
-            # They stood in an order: its coordinator gets fresh ones.
+            # These nonces have appeared in an order, so its coordinator gets fresh ones.
             self._verdicts.drop_nonces(ticket, message.header.sender)
             gone(message, SIGNER_DOUBTED, turn, doubted)
             return
@@ -99,23 +102,23 @@ class Orders:
         if not ticket.judgement.approves:
             self._verdicts.send_verdict(ticket, message.header.sender, turn)
             return
-        short = self._lacks(ticket, approvals)
-        if short is not None:
-            gone(message, short, turn)
+        unmet = self._unmet_condition(ticket, approvals)
+        if unmet is not None:
+            gone(message, unmet, turn)
             self._verdicts.send_verdict(
                 ticket, message.header.sender, turn
-            )  # its conditions may be newer than the order
+            )  # the quorum conditions may have changed since the order
             return
         self._sign(ticket, signers, order_digest, message.header.sender, holder, turn)
         self._beats.keep(
-            [said for a in approvals if (said := statement_of(a.verdict_letter)) is not None], turn
+            [statement for a in approvals if (statement := statement_of(a.verdict_letter)) is not None], turn
         )
 
-    def _lacks(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
-        """What stands against this quorum: a demand of this node's, or that the others were shown another policy."""
+    def _unmet_condition(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
+        """Return the tag of the first condition that this quorum fails, or None if it meets all of them."""
         mine = next(approval for approval in approvals if approval.identity == self._me)
         if mine.verdict.policy_digest != ticket.judgement.policy_digest:
-            return tags.QUORUM_POLICY  # somebody may have demanded the one that it assented under
+            return tags.QUORUM_POLICY  # another signer may require the policy named in the approval
         seats = tuple(Seat(self._role(a.identity), a.verdict.policy_digest) for a in approvals)
         return next(iter(ticket.judgement.lacks(seats)), None)
 
@@ -130,31 +133,32 @@ class Orders:
         )
         ids = [approval.participant for approval in approvals]
         if any(a >= b for a, b in pairwise(ids)):
-            raise BadMessage("order-signers", "the signers are not in order, or one stands twice")
+            raise BadMessage("order-signers", "the signers are unsorted or contain a duplicate")
         if charter.participant(self._me) not in ids:
             raise BadMessage("order-signers", "this node is not among the signers")
         if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
             raise BadMessage(
-                "order-signers", f"{len(ids)} nodes and {len(order.outsiders)} outsiders that make no quorum"
+                "order-signers",
+                f"{len(ids)} nodes and {len(order.outsiders)} external signers do not form a quorum",
             )
         return approvals
 
-    def _stored(
+    def _stored_signatures(
         self, ticket: Ticket, approvals: tuple[Approval, ...], signers: tuple[Signer, ...]
     ) -> SignedRecord | None:
-        """What this node answered in this very session, if it did.
+        """Return the record of this exact session if the node has already signed it.
 
-        The tasks of another quorum are work: it is not done for nonces with which this node never signed.
+        Computing a session id is expensive, so it is skipped unless this node has signed with these nonces.
         """
         mine = next(approval for approval in approvals if approval.identity == self._me)
-        if all(kept.pubnonces != mine.pubnonces for kept in ticket.signed.values()):
+        if all(record.pubnonces != mine.pubnonces for record in ticket.signed.values()):
             return None
         return ticket.signed.get(ticket.subject.session_id(signers))
 
     def _fault_of(
         self, ticket: Ticket, approvals: tuple[Approval, ...], coordinator: bytes, holder: bytes, turn: Turn
     ) -> str | None:
-        """Why this node has no unused nonces for such an order; None when it has."""
+        """Return the reason why this node has no usable nonces for the order, or None if it has them."""
         if not ticket.live or ticket.exhausted(coordinator, len(self._roster.coordinators)):
             return "nonces-closed"
         mine = next(approval for approval in approvals if approval.identity == self._me)
@@ -176,7 +180,7 @@ class Orders:
         turn: Turn,
     ) -> None:
         subject = ticket.subject
-        pubnonces = ticket.batches.pop(holder).pubnonces  # _fault_of checked that it is there
+        pubnonces = ticket.batches.pop(holder).pubnonces  # _nonce_fault checked that the batch exists
         session_id = subject.session_id(signers)
         tasks = subject.tasks(frozenset(signer.participant for signer in signers))
         try:
@@ -186,18 +190,18 @@ class Orders:
             tell(Kind.GONE, Gone("nonces-gone"), ticket, coordinator, turn)
             return
         ticket.orders[coordinator] += 1
-        kept = self.keep(ticket, session_id, order_digest, (pubnonces, psigs), turn)
+        record = self.keep(ticket, session_id, order_digest, (pubnonces, psigs), turn)
         if subject.route.outsiders:
-            self._keep_session(ticket, signers, kept, turn)
-        self._send_psigs(ticket, kept, coordinator, turn)
+            self._store_session(ticket, signers, record, turn)
+        self._send_psigs(ticket, record, coordinator, turn)
 
     def keep(
         self, ticket: Ticket, session_id: bytes, order_digest: bytes, part: Part, turn: Turn
     ) -> SignedRecord:
-        """Remember partial signatures, and with them the booking in the budget."""
+        """Store partial signatures, which also charges the spend to the budgets, and return the record."""
         subject, (pubnonces, psigs) = ticket.subject, part
         next_receive, next_change = subject.next_indexes
-        kept = SignedRecord(
+        record = SignedRecord(
             at_ms=turn.now.wall_ms,
             request_id=subject.request_id,
             spend_id=subject.spend_id,
@@ -220,32 +224,33 @@ class Orders:
         )
         keep_swaps(self._judge, subject, turn, is_signed=True)
         keep_facts(ticket, turn)
-        turn.store(kept, subject.wallet.wallet_id)
-        return kept
+        turn.store(record, subject.wallet.wallet_id)
+        return record
 
-    def _keep_session(
-        self, ticket: Ticket, signers: tuple[Signer, ...], kept: SignedRecord, turn: Turn
+    def _store_session(
+        self, ticket: Ticket, signers: tuple[Signer, ...], record: SignedRecord, turn: Turn
     ) -> None:
-        """Somebody signs it last, perhaps days later, and the coordinator may forget it until then."""
+        """Store the session, since an external signer may complete it days later, after the coordinator has lost it."""
         me = ticket.subject.wallet.charter.participant(self._me)
         parts = tuple(
-            SignerPart(s.participant, s.pubnonces, kept.psigs if s.participant == me else ()) for s in signers
+            SignerPart(s.participant, s.pubnonces, record.psigs if s.participant == me else ())
+            for s in signers
         )
-        entry = SessionRecord(kept.at_ms, kept.request_id, kept.session_id, parts)
+        entry = SessionRecord(record.at_ms, record.request_id, record.session_id, parts)
         turn.store(entry, ticket.subject.wallet.wallet_id)
 
-    def _send_psigs(self, ticket: Ticket, kept: SignedRecord, coordinator: bytes, turn: Turn) -> None:
+    def _send_psigs(self, ticket: Ticket, record: SignedRecord, coordinator: bytes, turn: Turn) -> None:
         tell(
             Kind.PARTIAL_SIGNATURES,
-            PartialSignatures(kept.psigs, kept.policy_digest),
+            PartialSignatures(record.psigs, record.policy_digest),
             ticket,
             coordinator,
             turn,
-            session_id=kept.session_id,
+            session_id=record.session_id,
         )
 
     def final(self, message: Message, final: Final, turn: Turn) -> None:
-        """The end of a request: believed only when these signatures finish the very transaction."""
+        """Store a request's result, after verifying that the signatures finalise exactly the given transaction."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
         try:
@@ -253,8 +258,10 @@ class Orders:
         except BadRequest as bad:
             raise BadMessage("final-invalid", str(bad)) from None
         if transaction != final.transaction:
-            raise BadMessage("final-invalid", "the transaction is not what these signatures finish")
-        kept = FinalRecord(
+            raise BadMessage(
+                "final-invalid", "the transaction does not match the request and these signatures"
+            )
+        record = FinalRecord(
             turn.now.wall_ms,
             subject.request_id,
             final.signatures,
@@ -264,25 +271,27 @@ class Orders:
         )
         self._verdicts.drop_nonces(ticket)
         keep_swaps(self._judge, subject, turn, is_signed=True)
-        turn.store(kept, subject.wallet.wallet_id)
+        turn.store(record, subject.wallet.wallet_id)
         for other in self._roster.coordinators:
             if other.identity != message.header.sender:
                 self.send_final(self._tickets.ended[subject.request_id], other.identity, turn)
 
     @staticmethod
     def send_final(trace: TicketTrace, coordinator: bytes, turn: Turn) -> None:
-        """Say how a request ended to a coordinator that may not know."""
-        assert trace.final is not None  # asked for only where it ended so
+        """Send a request's final signatures to a coordinator that may not have them."""
+        assert trace.final is not None  # callers pass only completed requests
         turn.send_about(trace, Kind.HELD_FINAL, coordinator, trace.final)
 
     def after_end(self, trace: TicketTrace, message: Message, turn: Turn) -> None:
-        """A letter about a request that has ended: an order that was answered gets the stored answer again."""
+        """Handle a message about an ended request. An order that was already signed gets the stored signatures."""
         if message.header.wallet_id != trace.wallet_id:
-            raise BadMessage("letter-wallet", "the request was about another wallet")
+            raise BadMessage("letter-wallet", "the request belongs to another wallet")
         if isinstance(message.body, Final):
             return
         order_digest = digest(encode(message.body))
-        stored = next((kept for kept in trace.signed.values() if kept.order_digest == order_digest), None)
+        stored = next(
+            (record for record in trace.signed.values() if record.order_digest == order_digest), None
+        )
         if stored is None and trace.final is not None:
             self.send_final(trace, message.header.sender, turn)
             return
@@ -303,13 +312,16 @@ class Orders:
 
 
 def _signers(subject: Subject, approvals: tuple[Approval, ...], order: Order) -> tuple[Signer, ...]:
-    """Everybody of an order with their nonces: nodes from their letters, the others from the request's PSBT."""
+    """Return an order's signers, with nodes' nonces from their messages and external nonces from the PSBT."""
     quorum = frozenset((*(approval.participant for approval in approvals), *order.outsiders))
     inside = tuple(Signer(approval.participant, approval.pubnonces) for approval in approvals)
     signers = inside + subject.outside(quorum)
-    # `admits` has found these quorums among those whose outsiders committed; a session without one would be another.
+    # `admits` has checked that the external signers committed to nonces. Without one of them, the session would
+    # differ.
     if frozenset(signer.participant for signer in signers) != quorum:
-        raise BadMessage("order-signers", "somebody of the quorum neither approved nor committed")
+        raise BadMessage(
+            "order-signers", "a member of the quorum has neither approved nor committed to nonces"
+        )
     return signers
 
 
@@ -320,11 +332,14 @@ def _holder(
     coordinator: bytes,
     wall_ms: int,
 ) -> bytes:
-    """Which nonces an order may use: those of a bundle only in the very session that an offline node has signed."""
+    """Return the key of the nonce batch that the order may use.
+
+    Nonces reserved for a bundle may be used only in the exact session that the air-gapped signer has signed.
+    """
     signed = {approval.signed for approval in approvals} - {NO_ID}
     if signed and signed == {subject.session_id(signers)}:
         return reserved_for(coordinator)
-    # A coordinator of release 1 passes on nonces that name any session: they count as ordinary ones.
+    # A release 1 coordinator relays nonces that name any session. They are treated as ordinary nonces.
     if any(approval.verdict.expires_at_ms < wall_ms for approval in approvals):
         raise BadMessage("approval-expired", "a signer's approval has expired")
     return coordinator

@@ -1,8 +1,8 @@
-"""The changes of a node's own policy: what tightens holds at once, what loosens anything waits.
+"""Changes to a node's own policy. A stricter profile applies at once, and one that loosens anything must wait.
 
-A looser profile is a pending change: a record, announced to every node, in force only once everybody whom the
-profile in force names has agreed and its cooldown is over by the policy clock, and only over that very profile. The
-coordinator can carry it, or keep it from being heard of, but never make one.
+A looser profile is stored as a pending change and announced to every node. It becomes active only when everyone
+that the active profile requires has consented, its cooldown has passed on the policy clock, and the profile
+that it replaces is still active. The coordinator can relay or suppress a change, but cannot forge one.
 """
 
 from __future__ import annotations
@@ -35,28 +35,29 @@ from policy.profile.payee_lists import NO_PAYEES
 from policy.profile.profile import ChangeRule
 
 ANNOUNCE_EVERY_MS = 5 * 60_000
-"""How often a pending change is announced again, so that a party that was away hears of it."""
+"""How often a pending change is announced again, for parties that were unreachable."""
 
 GREET_EVERY_MS = 30_000
-"""How often at most one coordinator that says it has just started is told of everything again."""
+"""The shortest interval between re-announcements to a coordinator that claims to have restarted."""
 
 ANNOUNCED_MS = 15 * 60_000
-"""How long an announcement is good for."""
+"""The lifetime of an announcement."""
 
 MAX_A_DAY = 8
-"""How many changes one node may propose in 24 hours: others keep every one of them."""
+"""The most changes that a node may propose in 24 hours, since its peers store each of them."""
 
 MAX_ENDED = 64
-"""Of how many ended changes a node remembers how they ended."""
+"""The number of ended changes whose outcome is kept."""
 
 DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
 class Pending:
-    """A change that waits: its terms, its texts, since when its cooldown counts, and who has agreed.
+    """A pending change: its terms, its texts, the start of its cooldown, and who has consented.
 
-    `sure` says that `since_ms` is not the owner's word alone: only then does time that peers vouch for count.
+    `sure` is True if `since_ms` does not rest on the owner's clock confirmation alone. Only then does a clock
+    advance confirmed by peers count towards the cooldown.
     """
 
     terms: Terms
@@ -68,7 +69,7 @@ class Pending:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """How a pending change stands now: by which rule, whose consent is missing, how long it still waits."""
+    """The progress of a pending change: the rule that applies, the missing consents and the remaining cooldown."""
 
     rule: ChangeRule
     missing: tuple[str, ...]
@@ -77,7 +78,7 @@ class Standing:
 
     @property
     def ripe(self) -> bool:
-        """Whether it may be put in force."""
+        """True if the change may be activated now."""
         return not self.missing and self.wait_ms == 0 and not self.in_doubt
 
 
@@ -92,7 +93,7 @@ class Changes:
         self.pending: dict[bytes, Pending] = {}
         self.ended: dict[bytes, PolicyEnded] = {}
         self.is_offline = False
-        """No clock counts a cooldown here: the other nodes do (`witnessed`)."""
+        """True on an air-gapped signer, whose cooldowns are timed by the other nodes (see `witnessed`)."""
         self._proposed_ms: list[int] = []
         self._announced_at_ms: int | None = None
         self._boots: dict[bytes, tuple[bytes, int | None]] = {}
@@ -100,10 +101,10 @@ class Changes:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case ChangeProposed():
-                self._take(entry, wallet_id)
+                self._add_pending(entry, wallet_id)
             case ChangeDelayed(change_id=change_id, since_ms=since_ms, sure=sure):
                 pending = self.find(change_id)
                 if pending is not None:
@@ -117,7 +118,7 @@ class Changes:
             case _:
                 pass
 
-    def _take(self, entry: ChangeProposed, wallet_id: bytes) -> None:
+    def _add_pending(self, entry: ChangeProposed, wallet_id: bytes) -> None:
         terms = Terms(
             wallet_id, self._me, entry.base_digest, entry.digest, entry.version, entry.since_ms, entry.nonce
         )
@@ -127,30 +128,30 @@ class Changes:
         pending = Pending(terms, texts, entry.since_ms, entry.sure, {self._me})
         self.pending[wallet_id] = pending
 
-    def _forget(self, change_id: bytes, how: PolicyEnded) -> None:
+    def _forget(self, change_id: bytes, outcome: PolicyEnded) -> None:
         pending = self.find(change_id)
         if pending is None:
             return
         del self.pending[pending.terms.wallet_id]
-        self.ended[change_id] = how
+        self.ended[change_id] = outcome
         while len(self.ended) > MAX_ENDED:
             self.ended.pop(next(iter(self.ended)))
 
     def needs(self, entry: ChangeListsProposed) -> bool:
-        """Whether a start must read a proposal with its long lists: one that has ended counts for a day."""
-        waits = any(one.terms.nonce == entry.nonce for one in self.pending.values())
-        return waits or entry.since_ms in self._proposed_ms
+        """Return True if start-up must replay this large record: it is pending, or counts towards the daily limit."""
+        is_pending = any(pending.terms.nonce == entry.nonce for pending in self.pending.values())
+        return is_pending or entry.since_ms in self._proposed_ms
 
-    # What there is.
+    # Queries.
 
     def find(self, change_id: bytes) -> Pending | None:
-        """The pending change of this id."""
-        return next((one for one in self.pending.values() if one.terms.id == change_id), None)
+        """Return the pending change with this id, or None."""
+        return next((pending for pending in self.pending.values() if pending.terms.id == change_id), None)
 
     def standing(self, pending: Pending, now_ms: int) -> Standing:
-        """How a change stands at a time of the policy clock."""
+        """Return the progress of a change at `now_ms` on the policy clock."""
         old = self._judge.profiles.profile_for(pending.terms.wallet_id)
-        assert old is not None  # a change loosens something that is in force
+        assert old is not None  # a change always loosens an active profile
         rule = rule_of(old)
         return Standing(
             rule,
@@ -160,13 +161,16 @@ class Changes:
         )
 
     def diff(self, pending: Pending) -> Diff:
-        """What a change would change; ValueError when its text no longer loads."""
+        """Return the difference from the active profile. Raises ValueError if the new text no longer loads."""
         return self._judge.profiles.weigh(pending.texts, pending.terms.wallet_id).diff
 
-    # What the owner says.
+    # Owner commands.
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
-        """Put a profile in force, or let it wait; whether it holds. ValueError, with nothing changed, if neither."""
+        """Activate a profile and return True or, if it is looser, make it pending and return False.
+
+        Raises ValueError, with the state unchanged, if it is not accepted.
+        """
         if len(texts.text.encode()) > MAX_TEXT_BYTES or len(texts.base.encode()) > MAX_TEXT_BYTES:
             raise ValueError(f"the profile is larger than {MAX_TEXT_BYTES // 1024} KiB")
         profiles = self._judge.profiles
@@ -205,66 +209,71 @@ class Changes:
     def _check_proposal(self, texts: Texts, wallet_id: bytes, now_ms: int) -> None:
         if self._judge.clock_in_doubt and not self.is_offline:
             raise ValueError(
-                "this profile is looser, and its cooldown needs a clock that is sure: `assent clock confirm` first"
+                "a looser profile needs a trusted clock for its cooldown; run `assent clock confirm` first"
             )
         old = self._judge.profiles.in_force(wallet_id)
         if old is not None and len(texts) + len(texts_of(old)) > MAX_CHANGE_BYTES:
             raise ValueError(
-                f"this profile is looser, and with the one in force it is over {MAX_CHANGE_BYTES // 1024} KiB, "
+                f"this looser profile and the active one together exceed {MAX_CHANGE_BYTES // 1024} KiB, "
                 "the most that can be announced to the other nodes; shorten it"
             )
         is_crowded = len(self._proposed_ms) >= MAX_A_DAY and self._proposed_ms[0] > now_ms - DAY_MS
         if is_crowded and not self.is_offline:
-            raise ValueError(f"{MAX_A_DAY} changes were proposed here within a day; wait until one is older")
+            raise ValueError(
+                f"this node has reached its limit of {MAX_A_DAY} policy changes within a day; try again later"
+            )
 
     def cancel(self, change_id: bytes, turn: Turn) -> None:
-        """This node's owner takes a change back; ValueError when there is none of this id."""
+        """Cancel a pending change for the owner. Raises ValueError if there is none with this id."""
         pending = self.find(change_id)
         if pending is None:
-            raise ValueError("no change of that id is pending here")
+            raise ValueError("this node has no pending change with that id")
         self._end(pending, ChangeState.CANCELLED, self._me, turn)
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """The owner confirmed the clock, which gained so much by it: no cooldown gets shorter by that."""
+        """Move every cooldown later after the owner has advanced the policy clock by `gained_ms`."""
         for pending in self.pending.values():
             self._delay(pending, gained_ms, turn, sure=pending.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Peers vouch for the clock, which gained so much: that counts, but where a change began by no sure clock.
+        """Move the cooldowns begun under an unconfirmed clock later, after peers have advanced it by
+        `gained_ms`.
 
-        A machine whose clock came back as it was when it was switched off would else have waited while it was off.
+        Otherwise a machine whose clock stopped while it was off would count its earlier downtime towards the
+        cooldown.
         """
         for pending in self.pending.values():
             if not pending.sure:
                 self._delay(pending, gained_ms, turn, sure=True)
 
     def _delay(self, pending: Pending, gained_ms: int, turn: Turn, *, sure: bool) -> None:
-        # What peers' words may part by too: an owner's word between two of them must win nothing, nor a hundred.
+        # Add SPREAD_MS, the tolerance of peers' clocks, so that alternating confirmations by the owner and by
+        # peers gain nothing.
         since_ms = pending.since_ms + gained_ms + SPREAD_MS
         delayed = ChangeDelayed(turn.now.wall_ms, pending.terms.id, since_ms, sure)
         turn.store(delayed, pending.terms.wallet_id)
 
-    # What others say.
+    # Messages from others.
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Somebody agrees to a change of this node's, or cancels it."""
+        """Handle a consent to, or cancellation of, one of this node's changes."""
         consent = consent_in(message, self._roster, self._me)
         pending = self.find(consent.change_id)
         if pending is None:
             ended = self.ended.get(consent.change_id)
             if ended is None:
-                raise BadMessage("change-unknown", "no such change was proposed here")
+                raise BadMessage("change-unknown", "unknown policy change")
             for coordinator in self._coordinators:
                 turn.send(Kind.POLICY_ENDED, coordinator, ended, wallet_id=message.header.wallet_id)
             return
         if message.header.wallet_id != pending.terms.wallet_id:
-            raise BadMessage("change-wallet", "the change is about another wallet")
+            raise BadMessage("change-wallet", "the change belongs to another wallet")
         rule = self.standing(pending, 0).rule
         if not may_send(rule, self._roster, consent.who, consent.yes):
-            raise BadMessage("change-role", "the policy in force gives the sender no say in this")
-        self._count(consent, pending, message, turn)
+            raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")
+        self._store_reply(consent, pending, message, turn)
 
-    def _count(self, consent: Consent, pending: Pending, message: Message, turn: Turn) -> None:
+    def _store_reply(self, consent: Consent, pending: Pending, message: Message, turn: Turn) -> None:
         if not consent.yes or consent.who not in pending.agreed:
             turn.store(
                 ConsentRecord(turn.now.wall_ms, consent.change_id, consent.who, consent.yes, message.signed),
@@ -275,19 +284,22 @@ class Changes:
             return
         if (
             self._roster.person(consent.who) is not None
-        ):  # their device waits for it; a node says its yes again
+        ):  # an approver's device waits for a receipt; a node resends its consent
             receipt = PolicyReceipt(consent.change_id, consent.who)
             for coordinator in self._coordinators:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
     def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
-        """Enough nodes tell an offline one that they have known of its change for so long."""
+        """Activate an air-gapped signer's change if it has all consents and `known_ms` covers its cooldown.
+
+        `known_ms` is how long enough of the other nodes attest to have known of the change.
+        """
         standing = self.standing(pending, 0)
         if not standing.missing and known_ms >= standing.rule.cooldown_ms:
-            self._put_in_force(pending, turn)
+            self._activate(pending, turn)
 
     def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
-        """A coordinator spoke: one that has just started is told again of what is pending, but not without end."""
+        """Announce the pending changes again to a coordinator that has restarted, subject to a rate limit."""
         boot, at_ms = self._boots.get(coordinator, (b"", None))
         now_ms = turn.now.monotonic_ms
         if boot != boot_id and (at_ms is None or now_ms - at_ms >= GREET_EVERY_MS):
@@ -295,44 +307,44 @@ class Changes:
             for pending in self.pending.values():
                 self._announce(pending, turn, coordinator)
 
-    # What time brings.
+    # Timers.
 
     def tick(self, turn: Turn) -> bool:
-        """Put in force what is ripe, and announce again what waits; whether the policy changed."""
+        """Activate the changes that are ready and announce the rest again. Return True if any was ready."""
         if not self.pending:
             return False
         self._end_overtaken(turn)
         now_ms = self._judge.budget_time(turn.now)
-        ripe = [one for one in self.pending.values() if self.standing(one, now_ms).ripe]
-        for pending in ripe:
-            self._put_in_force(pending, turn)
+        ready = [change for change in self.pending.values() if self.standing(change, now_ms).ripe]
+        for pending in ready:
+            self._activate(pending, turn)
         last = self._announced_at_ms
         if self.pending and (last is None or turn.now.monotonic_ms - last >= ANNOUNCE_EVERY_MS):
             self._announced_at_ms = turn.now.monotonic_ms
             for pending in self.pending.values():
                 self._announce(pending, turn)
-        return bool(ripe)
+        return bool(ready)
 
     def due(self, turn: Turn) -> int | None:
-        """When, on the monotonic clock, time may bring something; None when nothing waits."""
+        """Return the next deadline on the monotonic clock, or None if no change is pending."""
         if not self.pending:
             return None
         now_ms = self._judge.budget_time(turn.now)
-        standings = [self.standing(one, now_ms) for one in self.pending.values()]
-        waits = [one.wait_ms for one in standings if not one.missing and not one.in_doubt]
+        standings = [self.standing(item, now_ms) for item in self.pending.values()]
+        waits = [item.wait_ms for item in standings if not item.missing and not item.in_doubt]
         last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
         return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + max(1, wait) for wait in waits)])
 
-    # Inside.
+    # Internals.
 
-    def _put_in_force(self, pending: Pending, turn: Turn) -> None:
+    def _activate(self, pending: Pending, turn: Turn) -> None:
         if pending.terms.id in self.ended:
-            return  # another that was ripe has just taken its ground away
+            return  # overtaken by another change activated in this step
         try:
-            means = self._judge.profiles.read_whole(pending.texts).digest
+            parsed_digest = self._judge.profiles.read_whole(pending.texts).digest
         except ValueError:
-            means = NO_ID
-        if means != pending.terms.digest:  # another version of this program reads it otherwise
+            parsed_digest = NO_ID
+        if parsed_digest != pending.terms.digest:  # this release parses the text differently
             self._end(pending, ChangeState.UNREADABLE, self._me, turn)
             return
         self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
@@ -343,28 +355,28 @@ class Changes:
         policy_ms = self._judge.budget_time(turn.now)
         kept = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
         turn.store(kept, wallet_id)
-        self._judge.profiles.listed_since(wallet_id)  # now, and not with the next payment
+        self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
     def _end_overtaken(self, turn: Turn) -> None:
-        """A change was compared with one profile; over any other it means something else, so it ends."""
+        """End each change whose base profile is no longer active, since it was reviewed against that profile."""
         profiles = self._judge.profiles
         for wallet_id, pending in list(self.pending.items()):
-            now = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
-            if (pending.terms.base_digest, pending.terms.version) != now:
+            current = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
+            if (pending.terms.base_digest, pending.terms.version) != current:
                 self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
 
     def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
         terms = pending.terms
         turn.store(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
-        how = PolicyEnded(terms.id, code, by)
+        outcome = PolicyEnded(terms.id, code, by)
         for coordinator in self._coordinators:
-            turn.send(Kind.POLICY_ENDED, coordinator, how, wallet_id=terms.wallet_id)
+            turn.send(Kind.POLICY_ENDED, coordinator, outcome, wallet_id=terms.wallet_id)
 
     def _announce(self, pending: Pending, turn: Turn, *coordinators: bytes) -> None:
-        """Tell these coordinators of a change, or all."""
+        """Announce a change to the given coordinators, or to all if none is given."""
         terms = pending.terms
         old = self._judge.profiles.in_force(terms.wallet_id)
-        assert old is not None  # a change loosens something that is in force
+        assert old is not None  # a change always loosens an active profile
         body = PolicyChange(
             version=terms.version,
             base_digest=terms.base_digest,

@@ -1,6 +1,6 @@
-"""What the owner of a node can say to it, once the control socket or the terminal has understood it.
+"""The commands that an owner can give a node, as parsed from the control socket or terminal.
 
-Each is a value; `Node.answer` takes any of them, and what cannot be answered changes nothing.
+`Node.answer` accepts each of these values. A command that it rejects changes nothing.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ __all__ = [
 
 
 class NothingToAnswer(ValueError):
-    """The owner answered something that does not wait for an answer; the text says why."""
+    """An owner command cannot be carried out, for the reason in the message."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The owner's yes or no to a request or a proposed wallet, by its full 32-byte id.
+    """The owner's approval or rejection of a request, proposed wallet or policy change, by its full 32-byte id.
 
-    `number` is what the asking device shows, where the owner was asked for it. `unlocked` says that no passphrase came
-    with it, only the word of an unlocked terminal.
+    `number` is the number shown on the requesting device, if the owner was asked for it. `unlocked` is True if
+    the reply came from an unlocked terminal, without the passphrase.
     """
 
     subject: bytes
@@ -47,7 +47,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class CopyShown:
-    """The owner shows a copy of a wallet, by what is acknowledged of it (`Wallet.acknowledgement`)."""
+    """The owner's proof of a wallet backup, as the `Wallet.acknowledgement` computed from it."""
 
     wallet_id: bytes
     acknowledgement: bytes
@@ -55,10 +55,10 @@ class CopyShown:
 
 @dataclass(frozen=True, slots=True)
 class PolicyProposed:
-    """The owner proposes a profile, for one wallet or (32 zero bytes) for all that have none of their own.
+    """A new profile for one wallet or, with `NO_WALLET`, for all wallets without their own.
 
-    `base` is the text of the profile that it extends, and `payees` are the lists in files that came with it. What only
-    tightens holds at once; a looser one waits.
+    `base` is the text of the profile that it extends, and `payees` are its payee files. A stricter profile
+    applies at once, and a looser one becomes a pending change.
     """
 
     text: str
@@ -69,14 +69,14 @@ class PolicyProposed:
 
 @dataclass(frozen=True, slots=True)
 class ClockConfirmed:
-    """The owner looked at the wall clock and says that it is right."""
+    """The owner's confirmation that the wall clock is correct."""
 
 
 @dataclass(frozen=True, slots=True)
 class Freeze:
-    """The owner freezes a wallet at this node: it refuses every spend of it until it is thawed.
+    """A command to refuse every spend from a wallet at this node until it is thawed.
 
-    `everywhere_ms` is how long the other nodes are asked to; 0 asks none of them.
+    `everywhere_ms` is how long the other nodes are asked to freeze it too, or 0 to leave them alone.
     """
 
     wallet_id: bytes
@@ -85,14 +85,14 @@ class Freeze:
 
 @dataclass(frozen=True, slots=True)
 class Thaw:
-    """The owner lets a frozen wallet spend again at this node."""
+    """A command to end this node's own freeze of a wallet."""
 
     wallet_id: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class GrantGiven:
-    """The owner grants something: the exact bytes of it, and the signature of the node's identity key."""
+    """A new grant: its exact bytes, signed with the node's identity key."""
 
     grant: bytes
     signature: bytes
@@ -100,14 +100,14 @@ class GrantGiven:
 
 @dataclass(frozen=True, slots=True)
 class GrantEnded:
-    """The owner ends a grant, at once."""
+    """A command to revoke a grant immediately."""
 
     grant_id: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class AddressesUsed:
-    """The owner says that the addresses of a wallet below these indexes are used; 0 says nothing of a branch."""
+    """The owner's declaration that a wallet's addresses below these indexes are used. 0 leaves a branch unchanged."""
 
     wallet_id: bytes
     next_receive: int
@@ -116,7 +116,9 @@ class AddressesUsed:
 
 @dataclass(frozen=True, slots=True)
 class QuarantineEnded:
-    """The owner accepts that this node's disk may be an older copy; or, with `peer`, that a peer's doubt is settled."""
+    """The owner's acceptance of a possible rollback of this node or, with `peer`, a command to trust that peer
+    again.
+    """
 
     peer: bytes = NO_WALLET
 
@@ -134,4 +136,4 @@ OwnerSays = (
     | AddressesUsed
     | Drafting
 )
-"""Everything an owner can say to a node."""
+"""Any owner command."""

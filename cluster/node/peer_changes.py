@@ -1,7 +1,7 @@
-"""The changes of other nodes' policies that this node was told of, and what its owner says to them.
+"""Policy changes announced by other nodes, and this node's owner's replies to them.
 
-A node believes nothing but the signature of the one that changes and its own reading of both texts: the difference
-that its owner is shown is computed here.
+A node trusts only the announcing node's signature. It parses both texts itself and computes the diff that its
+owner sees.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 MAX_HEARD = 16
-"""How many changes of one node are remembered, and how many it may announce in 24 hours."""
+"""The most changes kept per node, and the most that a node may announce in 24 hours."""
 
 DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
 class Heard:
-    """A change that another node announced: what it says, since when it is known, and what became of it here.
+    """A change announced by another node, with the time of its first receipt and its local state.
 
-    `until_ms` is how long, on the wall clock, its newest announcement is good for: one that is announced no more may
-    have ended without a word arriving.
+    `until_ms` is the wall time at which its latest announcement expires. A change that is no longer announced
+    may have ended without notice.
     """
 
     terms: Terms
@@ -53,22 +53,22 @@ class Heard:
     ended: str = ""
     replaced: bool = False
     reopened_at_ms: int = 0
-    """Until then it seemed replaced, so that no owner could cancel it."""
+    """When the change last stopped appearing replaced. Until then, the owner could not cancel it."""
 
     @property
     def state(self) -> str:
-        """In one word: how it ended, what this owner said, or that it is pending."""
+        """The outcome of the change if it has ended, otherwise this owner's reply or `pending`."""
         return self.ended or (ChangeState.REPLACED if self.replaced else ChangeState.after(self.answered))
 
     @property
     def over(self) -> bool:
-        """Whether there is nothing left to say to it."""
+        """True if the change has ended or been replaced."""
         return bool(self.ended) or self.replaced
 
 
 @dataclass(frozen=True, slots=True)
 class _Unreadable:
-    """An announcement that could not be read: whose, when, and why; it is not tried again as it is repeated."""
+    """An announcement that failed to parse, kept so that repeats of it are not parsed again."""
 
     node: bytes
     at_ms: int
@@ -76,7 +76,7 @@ class _Unreadable:
 
 
 class HeardChanges:
-    """What a node was told of the others' policies."""
+    """The policy changes that other nodes have announced to this node."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -91,10 +91,10 @@ class HeardChanges:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case ChangeHeard(letter=inner):
-                self._take(_heard(stored_message(inner), entry.at_ms))
+                self._add(_announcement_of(stored_message(inner), entry.at_ms))
             case ChangeAnswered(change_id=change_id, yes=yes) if change_id in self.heard:
                 self.heard[change_id].answered = yes
             case ChangeEnded(change_id=change_id, code=code) if change_id in self.heard:
@@ -102,47 +102,49 @@ class HeardChanges:
             case _:
                 pass
 
-    def _take(self, heard: Heard) -> None:
-        """Keep it; the oldest of its node beyond the most are dropped."""
+    def _add(self, heard: Heard) -> None:
+        """Add a change, dropping its node's oldest beyond `MAX_HEARD`."""
         terms = heard.terms
-        theirs = [one for one in self.heard.values() if one.terms.node == terms.node]
-        for one in theirs[: max(0, len(theirs) + 1 - MAX_HEARD)]:
-            del self.heard[one.terms.id]
-            self._readings.pop(one.terms.id, None)
+        theirs = [change for change in self.heard.values() if change.terms.node == terms.node]
+        for change in theirs[: max(0, len(theirs) + 1 - MAX_HEARD)]:
+            del self.heard[change.terms.id]
+            self._readings.pop(change.terms.id, None)
         self.heard[terms.id] = heard
-        self._compare_ages(terms, heard.heard_at_ms)
+        self._mark_replaced(terms, heard.heard_at_ms)
 
-    def _compare_ages(self, terms: Terms, at_ms: int) -> None:
-        """Of one node and wallet only the change that was announced last is open, in whatever order they came."""
-        place = (terms.node, terms.wallet_id)
-        theirs = [one for one in self.heard.values() if (one.terms.node, one.terms.wallet_id) == place]
-        newest = max(reversed(theirs), key=lambda one: one.until_ms)
+    def _mark_replaced(self, terms: Terms, at_ms: int) -> None:
+        """Mark all but the last announced change of a node and wallet as replaced, regardless of arrival order."""
+        key = (terms.node, terms.wallet_id)
+        theirs = [
+            change for change in self.heard.values() if (change.terms.node, change.terms.wallet_id) == key
+        ]
+        newest = max(reversed(theirs), key=lambda change: change.until_ms)
         if newest.replaced:
             newest.reopened_at_ms = at_ms
-        for one in theirs:
-            one.replaced = one is not newest
+        for change in theirs:
+            change.replaced = change is not newest
 
-    # What the coordinator brings.
+    # Relayed messages.
 
     def receive_change(self, message: Message, turn: Turn) -> None:
-        """A node announces a change; those who may agree are asked, everybody is told."""
-        body = self._from_a_node(message)
+        """Handle a peer's announcement: notify the owner, and ask for consent if the peer's policy allows it."""
+        body = self._body_from_peer(message)
         assert isinstance(body, PolicyChange)
         if message.header.expires_at_ms < turn.now.wall_ms:
-            raise BadMessage("letter-expired", "the announcement expired; compare the clocks")
-        heard = _heard(message, turn.now.wall_ms)
+            raise BadMessage("letter-expired", "the announcement has expired; check both clocks")
+        heard = _announcement_of(message, turn.now.wall_ms)
         known = self.heard.get(heard.terms.id)
         if known is not None:
             if heard.until_ms > known.until_ms:
                 known.change, known.until_ms = body, heard.until_ms
-                self._compare_ages(known.terms, turn.now.wall_ms)
+                self._mark_replaced(known.terms, turn.now.wall_ms)
             self._repeat(known, turn)
             return
         unreadable = self._unreadable.get(heard.terms.id)
         if unreadable is not None:
-            raise BadMessage(unreadable.code, "it could not be read when it came first")
-        if self._crowded(heard.terms.node, turn.now.wall_ms):
-            raise BadMessage("change-crowded", "this node announces too many changes")
+            raise BadMessage(unreadable.code, "this announcement already failed to parse")
+        if self._over_daily_limit(heard.terms.node, turn.now.wall_ms):
+            raise BadMessage("change-crowded", "the sender has announced too many changes within a day")
         try:
             reading = self._compare(heard)
         except BadMessage as bad:
@@ -150,7 +152,7 @@ class HeardChanges:
             raise
         turn.store(ChangeHeard(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
         self._readings[heard.terms.id] = reading
-        turn.notify(Notice(heard.terms.id, self._wallet(heard), self._headline(heard)))
+        turn.notify(Notice(heard.terms.id, self._wallet_name(heard), self._headline(heard)))
         if self.asked(heard):
             turn.ask(self._question(heard))
 
@@ -158,45 +160,45 @@ class HeardChanges:
         if known.answered is not None and not known.over:
             self._send(known, known.answered, turn)
 
-    def _crowded(self, node: bytes, wall_ms: int) -> bool:
-        """Whether so many of this node's were read within a day, or could not be: each costs seconds at worst."""
+    def _over_daily_limit(self, node: bytes, wall_ms: int) -> bool:
+        """Return True if the node has announced `MAX_HEARD` changes within a day. Parsing one can take seconds."""
         since_ms = wall_ms - DAY_MS
-        self._unreadable = {i: one for i, one in self._unreadable.items() if one.at_ms > since_ms}
-        theirs = [one for one in self.heard.values() if one.terms.node == node]
-        unreadable = sum(one.node == node for one in self._unreadable.values())
-        return sum(one.heard_at_ms > since_ms for one in theirs) + unreadable >= MAX_HEARD
+        self._unreadable = {i: change for i, change in self._unreadable.items() if change.at_ms > since_ms}
+        theirs = [change for change in self.heard.values() if change.terms.node == node]
+        unreadable = sum(change.node == node for change in self._unreadable.values())
+        return sum(change.heard_at_ms > since_ms for change in theirs) + unreadable >= MAX_HEARD
 
     def receive_ended(self, message: Message, turn: Turn) -> None:
-        """A node says how its change ended; one that was never heard of here is nobody's business."""
-        body = self._from_a_node(message)
+        """Store the outcome of a peer's change. An unknown change is ignored."""
+        body = self._body_from_peer(message)
         assert isinstance(body, PolicyEnded)
         heard = self.heard.get(body.change_id)
         if heard is None or heard.ended == body.code:
             return
         if heard.terms.node != message.header.sender:
-            raise BadMessage("change-node", "only the node that changes says how it ended")
+            raise BadMessage("change-node", "only the node that proposed a change may report its outcome")
         if heard.ended:
             return
         turn.store(ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), heard.terms.wallet_id)
 
-    def _from_a_node(self, message: Message) -> object:
+    def _body_from_peer(self, message: Message) -> object:
         sender = message.header.sender
         if message.header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("letter-cluster", "it is about another cluster")
+            raise BadMessage("letter-cluster", "the message belongs to another cluster")
         if self._roster.node(sender) is None or sender == self._me:
-            raise BadMessage("change-stranger", "only another node announces a change of its policy")
+            raise BadMessage("change-stranger", "the policy change is not from another node in the roster")
         return message.body
 
-    # What the owner says.
+    # Owner commands.
 
     def answer(self, change_id: bytes, yes: bool, turn: Turn) -> None:
-        """The owner of this node agrees, or cancels; ValueError when it is not theirs to say, or too late."""
+        """Store and send the owner's consent or cancellation. Raises ValueError if it is too late or not allowed."""
         heard = self.heard[change_id]
         if heard.over or heard.answered is False:
-            raise ValueError(f"the change is {heard.state}: there is nothing left to answer")
+            raise ValueError(f"the change is {heard.state}, so it can no longer be approved or cancelled")
         if not may_send(self.reading(heard).rule, self._roster, self._me, yes):
             role = "".join(roles_of(self._roster, self._me))
-            raise ValueError(f"the policy in force there gives {role} no say in this")
+            raise ValueError(f"that node's active policy does not allow the role {role} to give this reply")
         if heard.answered != yes:
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
         self._send(heard, yes, turn)
@@ -206,14 +208,14 @@ class HeardChanges:
         for coordinator in self._coordinators:
             turn.send(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
 
-    # What there is.
+    # Queries.
 
     def asked(self, heard: Heard) -> bool:
-        """Whether this node's owner's consent is asked for, and was not given yet."""
+        """Return True if this node's owner may consent and has not yet replied."""
         return "consent" in self.rights(heard)
 
     def rights(self, heard: Heard) -> list[str]:
-        """What this node's owner may still say to it: `consent`, `cancel`, or nothing."""
+        """Return the replies still open to this node's owner: any of `consent` and `cancel`."""
         if heard.over or heard.answered is False:
             return []
         try:
@@ -224,33 +226,35 @@ class HeardChanges:
         return ["consent"] * yes + ["cancel"] * may_send(rule, self._roster, self._me, False)
 
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
-        """Every change that waits for this node's owner, and is still announced."""
+        """Return a question for each change that is still announced and waits for this node's owner."""
         return tuple(
-            self._question(one) for one in self.heard.values() if one.until_ms >= wall_ms and self.asked(one)
+            self._question(change)
+            for change in self.heard.values()
+            if change.until_ms >= wall_ms and self.asked(change)
         )
 
     def reading(self, heard: Heard) -> Reading:
-        """What both texts say, as this node reads them; ValueError when they do not load here."""
-        found = self._readings.get(heard.terms.id)
-        if found is None:
+        """Return this node's own comparison of the two profiles. Raises ValueError if they do not load."""
+        reading = self._readings.get(heard.terms.id)
+        if reading is None:
             try:
-                found = self._readings[heard.terms.id] = self._compare(heard)
+                reading = self._readings[heard.terms.id] = self._compare(heard)
             except BadMessage as bad:
                 raise ValueError(str(bad)) from None
-        return found
+        return reading
 
     def lines(self, heard: Heard) -> tuple[str, ...]:
-        """What would change, in words: computed here."""
+        """Describe the change for the owner, from the locally computed diff."""
         try:
             reading = self.reading(heard)
         except ValueError as error:
-            return (self._headline(heard), f"its texts no longer load here: {error}")
+            return (self._headline(heard), f"this node can no longer load the profiles: {error}")
         return (self._headline(heard), *in_words(reading))
 
-    # Inside.
+    # Internals.
 
     def _question(self, heard: Heard) -> Question:
-        return Question(heard.terms.id, self._wallet(heard), self.lines(heard), heard.until_ms)
+        return Question(heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.until_ms)
 
     def _headline(self, heard: Heard) -> str:
         name = self._roster.name_of(heard.terms.node)
@@ -258,19 +262,20 @@ class HeardChanges:
             f"{name} wants a looser policy: version {heard.change.version}, {heard.terms.digest.hex()[:16]}"
         )
 
-    def _wallet(self, heard: Heard) -> str:
+    def _wallet_name(self, heard: Heard) -> str:
         wallet = self._wallets.get(heard.terms.wallet_id)
         known = "" if wallet is None else wallet.charter.name
         return "every wallet" if heard.terms.wallet_id == NO_WALLET else known
 
     def _compare(self, heard: Heard) -> Reading:
-        """Read both texts; BadMessage unless they load and are what the digests say."""
+        """Parse and compare both profiles. Raises BadMessage unless they load and match their digests."""
         return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)))
 
 
-def _heard(message: Message, at_ms: int) -> Heard:
-    assert isinstance(message.body, PolicyChange)  # the kind of the letter says so
-    # An offline node dates it by the coordinator's word: one from far ahead would replace every later change.
+def _announcement_of(message: Message, at_ms: int) -> Heard:
+    assert isinstance(message.body, PolicyChange)  # guaranteed by the message's kind
+    # Cap the expiry. An air-gapped signer takes its time from the coordinator, and an announcement dated far
+    # ahead would replace every later change.
     return Heard(
         terms_of(message), message.body, at_ms, min(message.header.expires_at_ms, at_ms + ROUND_TRIP_MS)
     )

@@ -1,8 +1,7 @@
-"""How a node hears the people of the roster: whatever the coordinator carries, it believes only their signatures.
+"""A node's handling of approvers' replies, which it accepts only with a valid signature.
 
-A word that is new is remembered before it changes a verdict, and acknowledged with a receipt, so that its person
-knows which nodes have it. The coordinator can hold a word back; it can make none, change none, and bring no old one
-back.
+A new reply is stored before it changes a verdict, and is acknowledged with a receipt so that the approver knows
+which nodes have it. The coordinator can withhold a reply, but cannot forge it, alter it or replay an older one.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from cluster.roster.roster import Roster
 
 
 class People:
-    """What people say, at one node."""
+    """Handles approvers' replies at one node."""
 
     def __init__(self, roster: Roster, judge: Judge, tickets: Tickets, verdicts: Verdicts) -> None:
         self._roster = roster
@@ -28,30 +27,31 @@ class People:
         self._tickets = tickets
         self._verdicts = verdicts
 
-    def receive(self, message: Message, word: SignedMessage, turn: Turn) -> None:
-        """A person's word about a request of ours; BadMessage says what is wrong with any other."""
-        said = read_person(word, self._roster, turn.now.wall_ms)
+    def receive(self, message: Message, signed_reply: SignedMessage, turn: Turn) -> None:
+        """Verify, store and acknowledge an approver's reply to a request. Raises BadMessage if it is invalid."""
+        reply = read_person(signed_reply, self._roster, turn.now.wall_ms)
         if self._tickets.trace(message.header.request_id) is not None:
-            return  # its end is known to all, and there is nothing left to say
+            return  # the request has ended, so the reply has no effect
         ticket = self._tickets.of(message)
         subject = ticket.subject
         check_person_about(
-            said,
+            reply,
             request_id=subject.request_id,
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
         )
-        if self._tickets.people.is_news(said):
-            self._keep(ticket, said, turn)
-        self._acknowledge(ticket, said.header.sender, message.header.sender, turn)
+        if self._tickets.people.is_news(reply):
+            self._store_reply(ticket, reply, turn)
+        self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
 
-    def _keep(self, ticket: Ticket, said: Message, turn: Turn) -> None:
-        body, subject = said.body, ticket.subject
+    def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
+        body, subject = reply.body, ticket.subject
         assert isinstance(body, PersonSays)
-        # Counted from when it was said: else a coordinator that held it back could make it count for longer.
+        # Date the reply from when it was signed, so that a coordinator cannot extend its validity by delaying
+        # it.
         age_ms = max(0, turn.now.wall_ms - body.said_at_ms)
         policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
-        turn.store(PersonSaidRecord(turn.now.wall_ms, said.signed, policy_ms), subject.wallet.wallet_id)
+        turn.store(PersonSaidRecord(turn.now.wall_ms, reply.signed, policy_ms), subject.wallet.wallet_id)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
                 self._verdicts.again(other, turn, "person-said")
@@ -59,7 +59,7 @@ class People:
     def _acknowledge(self, ticket: Ticket, person: bytes, coordinator: bytes, turn: Turn) -> None:
         stated = self._tickets.people.stated(ticket.subject.spend_id, person)
         if stated is None:
-            raise BadMessage("person-spend", "nothing is kept of it")
+            raise BadMessage("person-spend", "no reply from this approver is stored for the spend")
         turn.send_about(
             ticket,
             Kind.PERSON_RECEIPT,

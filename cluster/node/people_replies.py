@@ -1,8 +1,8 @@
-"""What people of the roster said of spends, as one node keeps it: the newest word of each, and how long it counts.
+"""The latest reply of each approver to each spend, and how long it is valid.
 
-A word is newer by the time at which its person said it, which they signed; so nobody who carries letters can bring
-back an older one. A no stands for the spend until the same person says yes. A yes counts only for the PSBT that was
-shown, and no longer than its letter says, nor than the request it was given to.
+Replies are ordered by their signed timestamp, so a relay cannot reinstate an older one. A rejection covers the
+spend until the same approver approves. An approval covers only the PSBT that was shown, and expires with its
+message or its request, whichever is first.
 """
 
 from __future__ import annotations
@@ -14,15 +14,16 @@ from cluster.messages.codec import Message
 from cluster.messages.kinds import PersonSays, SignedMessage
 
 MAX_WORDS = 64
-"""How often one person may change or renew a word about one spend; then only a no is heard. Each is on the disk."""
+"""The most replies per approver and spend, since each is stored. After that, only a rejection is accepted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """The newest word of one person about one spend; `count` says how many they have said, this one included.
+    """An approver's latest reply about a spend. `count` is the number of their replies, including this one.
 
-    `freezes` is how often the wallet had been frozen when it was said; `psbt_id` is that of its request.
-    `rejection` is an earlier no to another PSBT of the spend, which this yes lifts for its own PSBT only.
+    `freezes` is how often the wallet had been frozen at the time, and `psbt_id` identifies the PSBT shown.
+    `rejection` is an earlier rejection of another PSBT of the spend, which this approval overrides for its own
+    PSBT only.
     """
 
     word: PersonReply
@@ -36,35 +37,35 @@ class Stated:
 
     @property
     def standing_no(self) -> Stated | None:
-        """The no that holds for the spend's other PSBTs, if there is one."""
+        """The rejection that applies to the spend's other PSBTs, if any."""
         return self.rejection if self.word.yes else self
 
 
 class PeopleReplies:
-    """By spend id and identity key."""
+    """Approvers' latest replies, by spend id and identity key."""
 
     def __init__(self) -> None:
         self._stated: dict[bytes, dict[bytes, Stated]] = {}
 
     def stated(self, spend_id: bytes, person: bytes) -> Stated | None:
-        """The newest word of a person about a spend, whether or not it still counts."""
+        """Return an approver's latest reply about a spend, even if it has expired."""
         return self._stated.get(spend_id, {}).get(person)
 
     @property
     def refused(self) -> set[bytes]:
-        """The spends to which somebody says no."""
+        """The ids of the spends that an approver currently rejects."""
         return {
             spend_id
             for spend_id, stated in self._stated.items()
-            if any(one.standing_no is not None for one in stated.values())
+            if any(reply.standing_no is not None for reply in stated.values())
         }
 
     def forget(self, spend_id: bytes) -> None:
-        """No request for this spend is left, and nobody says no to it."""
+        """Drop the replies about a spend that has no request and no rejection left."""
         self._stated.pop(spend_id, None)
 
     def is_news(self, message: Message) -> bool:
-        """Whether this word is newer than what is kept, and may be kept; of two said at once the no is newer."""
+        """Return True if the reply is newer than the stored one and within the limit. A rejection wins a tie."""
         body = message.body
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, message.header.sender)
@@ -77,7 +78,7 @@ class PeopleReplies:
     def keep(
         self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
-        """Keep a word that is news: by the policy's clock since then, and a yes no longer than its request."""
+        """Keep a reply that passed `is_news`, dated `policy_ms`. An approval expires no later than its request."""
         body, header = message.body, message.header
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, header.sender)
@@ -94,16 +95,17 @@ class PeopleReplies:
         )
 
     def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedMessage, ...]:
-        """The newest words about a spend that were said of this request, as they were signed."""
+        """Return the latest signed replies about a spend that refer to this request."""
         stated = self._stated.get(spend_id, {}).values()
-        return tuple(one.letter.signed for one in stated if one.letter.header.request_id == request_id)
+        return tuple(reply.letter.signed for reply in stated if reply.letter.header.request_id == request_id)
 
     def of(
         self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
     ) -> tuple[PersonReply, ...]:
-        """Return what counts now for one PSBT of a spend. A yes must have come after so many `freezes` of the wallet.
+        """Return the replies that currently apply to one PSBT of a spend.
 
-        A request that is `begun` may be signed already, so it ends under the same words.
+        An approval must have been given after the wallet's first `freezes` freezes. If the request is `begun`,
+        it may already be signed, so its approvals do not expire.
         """
         newest = self._stated.get(spend_id, {}).values()
         counting = (stated if stated.psbt_id == psbt_id else stated.standing_no for stated in newest)

@@ -1,8 +1,8 @@
-"""The wallets that were proposed to a node, one plan each, and those that exist.
+"""The wallets proposed to a node, each tracked by a `Plan`, and the wallets created from them.
 
-Stages of one proposed wallet, in order: `proposed` > `agreed` > `running` > `undecided` > `made` > `copied` >
-`complete`; or `declined`, `failed`. Everything from `agreed` on survives a restart, except `running`, whose
-secrets are only in memory: a restart before message 2 goes back to `agreed` and a new session.
+A plan passes through `proposed`, `agreed`, `running`, `undecided`, `made`, `copied` and `complete`, or ends as
+`declined` or `failed`. Every stage survives a restart except `running`, whose secrets are only in memory. A
+restart before message 2 returns to `agreed` and needs a new session.
 """
 
 from __future__ import annotations
@@ -35,22 +35,23 @@ from cluster.wallets.scheme_table import check_new
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys
 
 MAX_PROPOSED = 16
-"""How many wallets may wait for this owner's answer at once."""
+"""The most proposals that may wait for the owner at once."""
 
 MAX_PLANS = 1024
-"""How many proposals are kept at all; a client that fills this is to be taken off the roster."""
+"""The most proposals kept in total. A client that reaches this limit should be removed from the roster."""
 
 
 SIGNED = frozenset({Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE})
-"""The stages of a plan whose transcript this node has signed with the host key of its index."""
+"""The stages in which this node has signed the plan's transcript with the host key of its index."""
 
 
 @dataclass(slots=True)
 class Plan:
-    """One proposed wallet, and how far it is; `request` is the letter of the client that proposed it.
+    """A proposed wallet and its progress. `exact` is the encoded charter, and `request` is the client's
+    proposal.
 
-    `fault` is what this node found wrong in the session; a restart forgets it, with the session. `made_ms` is when its
-    key was made, 0 where this node was told of it later.
+    `fault` is the error that this node found in the session, and is lost on restart. `made_ms` is when the key
+    was generated, or 0 if that is unknown.
     """
 
     charter: Charter
@@ -68,16 +69,16 @@ class Plan:
     fault: KeygenFault | None = None
     made_ms: int = 0
     dealt: bytes = b""
-    """The sealed randomness of a first message that an offline node gave with its consent."""
+    """The sealed randomness of the first message that an air-gapped signer sent with its consent."""
 
     @property
     def digest(self) -> bytes:
-        """What letters and the owner's answer call it."""
+        """The charter's digest, which identifies the plan in messages and owner commands."""
         return digest(self.exact)
 
 
 class Plans:
-    """Everything that was proposed to one node, and the wallets that came of it; nothing else changes a wallet."""
+    """A node's plans and the wallets created from them. Only this class modifies the wallets."""
 
     def __init__(self, roster: Roster, me: bytes, vault: Vault) -> None:
         self._roster = roster
@@ -89,7 +90,7 @@ class Plans:
         self.just_made: Wallet | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case CharterRecord(charter=exact, request=request):
                 expires = stored_message(request).header.expires_at_ms
@@ -113,7 +114,7 @@ class Plans:
                 plan = self.of_wallet(wallet_id)
                 plan.stage, plan.ack = Stage.COPIED, ack
                 me = plan.charter.participant(self._me)
-                assert me is not None  # checked when the charter was considered
+                assert me is not None  # checked by `consider`
                 self._wallets[wallet_id] = self.wallets[wallet_id].with_acks(me)
             case WalletComplete(acks=acks):
                 plan = self.of_wallet(wallet_id)
@@ -137,18 +138,18 @@ class Plans:
         return plan
 
     def of_wallet(self, wallet_id: bytes) -> Plan:
-        """The plan of a wallet that exists."""
+        """Return the plan of an existing wallet."""
         return next(plan for plan in self.all.values() if plan.charter.wallet_id == wallet_id and plan.sealed)
 
     def of(self, message: Message) -> Plan:
-        """The plan that a letter is about; BadMessage when there is none."""
+        """Return the plan that a message refers to. Raises BadMessage if there is none."""
         plan = self.all.get(message.header.request_id)
         if plan is None:
-            raise BadMessage("keygen-unknown", "no such wallet was proposed here")
+            raise BadMessage("keygen-unknown", "unknown wallet proposal")
         return plan
 
     def consider(self, exact: bytes, wall_ms: int) -> Charter:
-        """A charter that makes sense here; BadMessage says why another does not."""
+        """Decode and validate a proposed charter. Raises BadMessage if this node cannot accept it."""
         try:
             charter = decode(exact, Charter)
             check_charter(charter, self._roster)
@@ -170,8 +171,8 @@ class Plans:
                 Stage.COMPLETE,
             }
             if same_wallet or same_index or same_name:
-                raise BadMessage("keygen-charter", "its wallet id, host key index or name is in use")
+                raise BadMessage("keygen-charter", "the wallet id, host key index or name is already in use")
         waiting = (p for p in self.all.values() if p.stage is Stage.PROPOSED and p.expires_at_ms >= wall_ms)
         if sum(1 for _ in waiting) >= MAX_PROPOSED or len(self.all) >= MAX_PLANS:
-            raise BadMessage("keygen-busy", "too many proposed wallets wait for the owner")
+            raise BadMessage("keygen-busy", "this node has too many wallet proposals")
         return charter

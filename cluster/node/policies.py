@@ -1,4 +1,4 @@
-"""A node's desk for policies: its own profiles and their changes, and what it hears of the other nodes'."""
+"""A node's handler for policies: its own profiles and their changes, and the changes that other nodes announce."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from cluster.requests.policy_changes import hopeless, rule_of
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
-_CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
+_RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED})
 
 
 class PolicyHandler:
-    """What is in force here, what waits to be, and what the others are about to change."""
+    """Routes policy commands and messages to this node's own changes (`own`) or to its peers' (`heard`)."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -34,52 +34,57 @@ class PolicyHandler:
 
     @property
     def profiles(self) -> Profiles:
-        """The profiles in force."""
+        """The active profiles."""
         return self._judge.profiles
 
     def state_of(self, plan: Plan) -> WalletState:
-        """What a greeting says of a wallet: how far it is made, and the policy in force for it."""
+        """Return a wallet's entry for Hello: its key generation stage and its active policy."""
         wallet_id = plan.charter.wallet_id
         digest, version = self._judge.digest_for(wallet_id), self.profiles.version_for(wallet_id)
         return WalletState(wallet_id, plan.stage, digest, version)
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         self.own.apply(entry, wallet_id)
         self.heard.apply(entry, wallet_id)
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
-        """The owner's profile: in force now (True), or a pending change; ValueError when it can be neither."""
+        """Activate the owner's profile (True) or make it pending (False). Raises ValueError if it is rejected."""
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
-            raise ValueError("no such wallet exists here")
+            raise ValueError("this node has no such wallet")
         missing = hopeless(rule_of(self.profiles.read(texts)), self._roster)
         if missing:
             raise ValueError(
-                f"under its `change:` nothing could ever be loosened again: the roster lacks {missing}; "
-                "name roles of the roster"
+                f"this profile could never be loosened again, because the roster lacks {missing}; "
+                "use roles from the roster under `change:`"
             )
         return self.own.propose(texts, wallet_id, turn)
 
     def knows(self, subject: bytes) -> bool:
-        """Whether this is the id of a change."""
+        """Return True if `subject` is the id of a known policy change."""
         return self.own.find(subject) is not None or subject in self.own.ended or subject in self.heard.heard
 
     def answer(self, change_id: bytes, yes: bool, turn: Turn) -> None:
-        """The owner's yes or no to a change; a no to one's own takes it back. ValueError when it is too late."""
+        """Apply the owner's reply to a change. Rejecting this node's own change cancels it.
+
+        Raises ValueError if the reply is too late or not allowed.
+        """
         if change_id in self.heard.heard:
             self.heard.answer(change_id, yes, turn)
         elif change_id in self.own.ended:
             raise ValueError(
-                f"the change is {self.own.ended[change_id].code}: there is nothing left to answer"
+                f"the change is {self.own.ended[change_id].code}, so it can no longer be approved or cancelled"
             )
         elif yes:
-            raise ValueError("it is this node's own change: proposing it was its owner's yes")
+            raise ValueError(
+                "this is the node's own change, and proposing it already counts as the owner's consent"
+            )
         else:
             self.own.cancel(change_id, turn)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """What the coordinator carries: a letter of another node or a person about a change."""
-        inner = open_carried(message.body, _CARRIED, "about a policy")
+        """Handle a relayed message about a policy change from another node or an approver."""
+        inner = open_carried(message.body, _RELAYED_KINDS, "about a policy")
         if inner.header.kind is Kind.POLICY_CHANGE:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:
@@ -88,17 +93,17 @@ class PolicyHandler:
             self.heard.receive_ended(inner, turn)
 
     def greeted(self, message: Message, turn: Turn) -> None:
-        """The coordinator says that it is there."""
+        """Handle a coordinator's Hello."""
         self.own.greeted(message.header.sender, message.header.boot_id, turn)
 
     def tick(self, turn: Turn) -> bool:
-        """What time brings; whether the policy changed."""
+        """Run the timers of pending changes, and return True if the policy changed."""
         return self.own.tick(turn)
 
     def due(self, turn: Turn) -> int | None:
-        """When to come again, on the monotonic clock."""
+        """Return the next deadline on the monotonic clock, or None."""
         return self.own.due(turn)
 
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
-        """Every change that waits for this node's owner."""
+        """Return a question for each change that waits for this node's owner."""
         return self.heard.questions(wall_ms)

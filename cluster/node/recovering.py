@@ -1,4 +1,4 @@
-"""What a node that is made again from its seed and the wallets' backups starts from."""
+"""The initial records of a node that is restored from its seed and wallet backups."""
 
 from __future__ import annotations
 
@@ -27,12 +27,15 @@ def records_again(
     at_ms: int,
     random: Callable[[int], bytes],
 ) -> list[Record]:
-    """Its first records; ConfigError unless the seed gives a share of every wallet.
+    """Return the first records of a restored node.
 
     Args:
-        read: the backups, all of one roster.
-        entry: the node in that roster.
-        random: gives fresh random bytes.
+        read: the backups with their wallets, all of the same roster.
+        entry: the node's entry in that roster.
+        random: returns the given number of fresh random bytes.
+
+    Raises:
+        ConfigError: the backups are inconsistent, or the seed does not yield a share of every wallet.
     """
     try:
         wallets = every_wallet(read)
@@ -51,7 +54,9 @@ def records_again(
         try:
             vault.recover(charter, backup.recovery_data, known_keys(recovered))
         except (KeygenTrouble, ValueError) as error:
-            raise ConfigError(f"these words give no share of wallet {charter.name} ({error})") from None
+            raise ConfigError(
+                f"this seed phrase gives no share of wallet {charter.name} ({error}); check that it is this node's"
+            ) from None
         recovered[charter.wallet_id] = wallet
         sealed = vault.seal(charter.wallet_id, backup.recovery_data, random(32))
         ack = vault.acknowledge(wallet, random(32))

@@ -1,7 +1,7 @@
-"""What a node lets a rescue's gatherer do: have a spend that gives everything to the rescue address signed.
+"""Restrictions on a rescue coordinator, which may only have a spend of all funds to the rescue address signed.
 
-A rescue must work when no coordinator of the roster is left. So a node's owner may name another member of the roster
-who gathers in its place; the node listens to that one as to a coordinator, but for rescues alone.
+A rescue must work when none of the roster's coordinators is left. A node's owner may therefore name another
+roster member to coordinate, and the node accepts its messages for rescues only.
 """
 
 from __future__ import annotations
@@ -21,33 +21,35 @@ from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
 from taproot import Spend
 
-_OF_NODES = frozenset({Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY})
-"""What only carries nodes' words to each other: a party that may gather anything may bring it."""
+_NODE_RELAY_KINDS = frozenset({Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY})
+"""Kinds that only relay signed messages between nodes, which a rescue coordinator may also send."""
 
 
 def may_rescue(judge: Judge, wallet_id: bytes, spend: Spend) -> bool:
-    """Whether the policy in force lets a spend be a rescue of this wallet; what it takes, the judge says."""
+    """Return True if the active policy classes the spend as a rescue. The judge still decides whether to approve it."""
     profile = judge.profiles.profile_for(wallet_id)
     return profile is not None and is_rescue(profile, spend)
 
 
 def check_asker(roster: Roster, inner: Message) -> None:
-    """BadMessage unless a request of this cluster comes from a client, or from a node, which may ask for rescues."""
+    """Raise BadMessage unless the request is for this cluster, from a client or from a node (for a rescue)."""
     if roster.role_of(inner.header.sender) not in {"client", "node"}:
         raise BadMessage("request-stranger", "the request is not from an enrolled client")
     if inner.header.cluster_id != roster.cluster_id:
-        raise BadMessage("letter-cluster", "the request is about another cluster")
+        raise BadMessage("letter-cluster", "the request belongs to another cluster")
 
 
 def may_ask(roster: Roster, judge: Judge, subject: Subject) -> bool:
-    """Whether this party may ask: a client for anything; a node, whose owner has lost every client, for a rescue."""
+    """Return True if the sender may make this request. A node may request only a rescue, in case all clients
+    are lost.
+    """
     return roster.client(subject.client) is not None or may_rescue(
         judge, subject.wallet.wallet_id, subject.spend
     )
 
 
 class RescueGate:
-    """The door for those who gather a rescue."""
+    """Filters the messages of a rescue coordinator."""
 
     def __init__(
         self, roster: Roster, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets
@@ -58,39 +60,39 @@ class RescueGate:
         self._tickets = tickets
 
     def check(self, message: Message) -> None:
-        """Let a letter pass that is about a rescue, or about nothing; BadMessage for any other."""
-        if message.header.kind in _OF_NODES:
+        """Raise BadMessage unless the message concerns a rescue, or no request at all."""
+        if message.header.kind in _NODE_RELAY_KINDS:
             return
         match message.body:
             case Hello() | Busy() | Gone() | BundleTold():
                 return
             case Propose(request=request):
-                self._propose(request)
+                self._check_proposal(request)
             case NonceRequest() | Order() | Final() | PersonRelay() | Reserve():
-                self._about(message.header.request_id)
+                self._check_request(message.header.request_id)
             case _:
-                raise _refusal(f"a {message.header.kind.name}")
+                raise _refusal(f"a {message.header.kind.name} message")
 
-    def _propose(self, request: SignedMessage) -> None:
+    def _check_proposal(self, request: SignedMessage) -> None:
         inner = open_inner(request, Kind.REQUEST)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None:
-            return  # it is refused for that
+            return  # the request is refused later for its unknown wallet
         try:
             spend = understand(wallet, inner).spend
         except BadRequest as bad:
-            raise _refusal(f"what cannot be read ({bad.code})") from None
+            raise _refusal(f"an invalid request ({bad.code})") from None
         if not may_rescue(self._judge, wallet.wallet_id, spend):
-            raise _refusal("a spend that is no rescue")
+            raise _refusal("a spend that is not a rescue")
 
-    def _about(self, request_id: bytes) -> None:
+    def _check_request(self, request_id: bytes) -> None:
         ticket = self._tickets.whole.get(request_id)
         if ticket is None:
-            return  # unknown, or over: there is nothing to sign
+            return  # unknown or ended, so nothing can be signed
         subject = ticket.subject
         if not may_rescue(self._judge, subject.wallet.wallet_id, subject.spend):
-            raise _refusal("a request that is no rescue")
+            raise _refusal("a message about a request that is not a rescue")
 
 
 def _refusal(what: str) -> BadMessage:
-    return BadMessage("rescue-only", f"whoever gathers a rescue has no business with {what}")
+    return BadMessage("rescue-only", f"a rescue coordinator may not send {what}")

@@ -1,4 +1,4 @@
-"""What a node gives to a bundle for an offline one: its approval, nonces that last, and what it knows of that node."""
+"""An online node's part of a bundle: its approval, long-lived nonces, and what it knows of the air-gapped signer."""
 
 from __future__ import annotations
 
@@ -12,31 +12,31 @@ from cluster.node.vault import reserved_for
 from cluster.peers.heartbeats import BeatHandler
 
 MAX_RESERVED = 64
-"""For so many requests of one client nonces are kept for one coordinator's bundles."""
+"""The most requests per client and coordinator for which nonces are reserved."""
 
 
 class ReserveHandler:
-    """The online half of a trip to the safe, at one node."""
+    """Handles an online node's part in a round trip to an air-gapped signer."""
 
     def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: HeardChanges) -> None:
         self._signing = signing
         self._beats = beats
         self._changes = changes
 
-    def receive(self, message: Message, asked: Reserve, turn: Turn) -> None:
-        """Say all of it in one letter; BadMessage when it is for no other node."""
-        peer = self._beats.peers.get(asked.node)
+    def receive(self, message: Message, reserve: Reserve, turn: Turn) -> None:
+        """Reply with this node's part of the bundle. Raises BadMessage unless the bundle is for another roster node."""
+        peer = self._beats.peers.get(reserve.node)
         if peer is None:
-            raise BadMessage("reserve-stranger", "it is for no other node of the roster")
-        furthest = next((one.letter for one in peer.lives.statements), None)
-        heard = [one for one in self._changes.heard.values() if one.terms.node == asked.node]
-        changes = tuple(_seen(one, turn) for one in heard if not one.over)[-MAX_LISTED:]
+            raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")
+        furthest = next((item.letter for item in peer.lives.statements), None)
+        announced = [item for item in self._changes.heard.values() if item.terms.node == reserve.node]
+        changes = tuple(_seen(item, turn) for item in announced if not item.over)[-MAX_LISTED:]
         turn.reply(
-            message, Kind.RESERVED, Reserved(asked.node, self._entry(message, turn), furthest, changes)
+            message, Kind.RESERVED, Reserved(reserve.node, self._entry(message, turn), furthest, changes)
         )
 
     def _entry(self, message: Message, turn: Turn) -> OrderEntry | None:
-        """An approval of this moment, with the same nonces as long as they are unused."""
+        """Judge the request again and return its approval and reserved nonces, or None. Unused nonces are reused."""
         tickets, verdicts, coordinator = self._signing.tickets, self._signing.verdicts, message.header.sender
         ticket, holder = tickets.whole.get(message.header.request_id), reserved_for(coordinator)
         if ticket is None or not ticket.live or ticket.expires_at_ms <= turn.now.wall_ms:
@@ -45,8 +45,8 @@ class ReserveHandler:
         if not ticket.judgement.approves:
             verdicts.send_verdict(ticket, coordinator, turn)
             return None
-        others = (one for one in tickets.live() if one is not ticket and holder in one.batches)
-        if sum(one.subject.client == ticket.subject.client for one in others) >= MAX_RESERVED:
+        others = (other for other in tickets.live() if other is not ticket and holder in other.batches)
+        if sum(other.subject.client == ticket.subject.client for other in others) >= MAX_RESERVED:
             return None
         nonces = verdicts.batch(ticket, holder, ticket.expires_at_ms, turn)
         return OrderEntry(
@@ -58,8 +58,8 @@ class ReserveHandler:
 def _seen(heard: Heard, turn: Turn) -> ChangeSeen:
     terms, consent = heard.terms, None
     if heard.answered is not None:
-        said = PolicyConsent(terms.node, terms.id, heard.answered)
-        consent = turn.write(Topic(terms.wallet_id), Kind.POLICY_CONSENT, terms.node, said)
+        reply = PolicyConsent(terms.node, terms.id, heard.answered)
+        consent = turn.write(Topic(terms.wallet_id), Kind.POLICY_CONSENT, terms.node, reply)
     return ChangeSeen(
         terms.id, max(0, turn.now.wall_ms - max(heard.heard_at_ms, heard.reopened_at_ms)), consent
     )

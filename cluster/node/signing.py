@@ -1,4 +1,4 @@
-"""The signing half of a node: which letter goes where, and what a start or an older disk means for what is open."""
+"""Dispatch of a node's signing messages, and the handling of open requests after a restart or rollback."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 MACHINE_COPIED = "machine-copied"
-"""The alarm that the system says that this virtual machine is a copy."""
+"""The alarm code for when the operating system reports that this virtual machine was cloned."""
 
 ASK_AGAIN_MS = 2_000
-"""When to ask a recovered node again that does not know yet which lineage it is."""
+"""The retry delay given by a restored node that does not yet know its lineage."""
 
 
 class SigningHandler:
-    """The signing half of a node."""
+    """Handles a node's signing messages."""
 
     def __init__(
         self,
@@ -59,13 +59,13 @@ class SigningHandler:
         self.tickets = Tickets(wallets, judge, chain)
         self.verdicts = Verdicts(roster, me, vault, judge, wallets, self.tickets, heads)
         self.orders = Orders(roster, me, vault, judge, self.tickets, self.verdicts, beats)
-        self._ends: dict[bytes, Message] = {}
+        self._early_finals: dict[bytes, Message] = {}
         self._people = People(roster, judge, self.tickets, self.verdicts)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle one signing letter from a coordinator; raises BadMessage when it makes no sense."""
+        """Handle a signing message from a coordinator. Raises BadMessage if it is invalid."""
         if isinstance(message.body, Propose) and not self._heads.speaks:
-            # A verdict says where the chain stands: in a lineage that is not its own it would look like a second end.
+            # A verdict states the log head. In the wrong lineage, peers would take it as proof of a fork.
             turn.reply(message, Kind.BUSY, Busy(ASK_AGAIN_MS))
             return
         ended = self.tickets.trace(message.header.request_id)
@@ -83,8 +83,8 @@ class SigningHandler:
             case Order():
                 self.orders.order(message, message.body, turn)
             case Final() if message.header.request_id not in self.tickets.whole:
-                self._ends[message.header.sender] = (
-                    message  # it was signed without this node: what it was follows
+                self._early_finals[message.header.sender] = (
+                    message  # signed without this node; the request itself follows
                 )
             case Final():
                 self.orders.final(message, message.body, turn)
@@ -93,21 +93,23 @@ class SigningHandler:
             case Busy() | Gone():
                 pass
             case _:
-                raise BadMessage("letter-kind", f"a node has no use for a {message.header.kind.name}")
+                raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
     def has_end(self, message: Message) -> bool:
-        """Whether the coordinator has said how this request ended: so it asks for no judgement, and comes only once."""
-        end = self._ends.get(message.header.sender)
+        """Return True if the coordinator has already sent this request's Final. It then proposes the request
+        only once.
+        """
+        end = self._early_finals.get(message.header.sender)
         return end is not None and end.header.request_id == message.header.request_id
 
     def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
-        """Judge a request and say so; of one that has its transaction already, only keep what this node thinks.
+        """Judge a request and send the verdict, or only store the verdict if the request is already complete.
 
-        An unneeded node hears of a payment once it is made, its end first. A coordinator that lies about the end
-        gets the verdict after all.
+        A node outside the quorum learns of a payment afterwards, and receives the Final first. If that Final
+        turns out to be invalid, the verdict is sent after all.
         """
         has_ended = self.has_end(message)
-        end = self._ends.pop(message.header.sender, None)
+        end = self._early_finals.pop(message.header.sender, None)
         self.verdicts.propose(message, request, turn, silently=has_ended)
         ticket = self.tickets.whole.get(message.header.request_id)
         if end is None or not has_ended or ticket is None:
@@ -120,7 +122,7 @@ class SigningHandler:
             raise
 
     def heed_head(self, turn: Turn) -> None:
-        """What is known of this node's own chain has changed: say so of every request that it concerns."""
+        """Judge the affected requests again after the rollback status of this node's log has changed."""
         for ticket in self.tickets.live():
             held = self._heads.held(ticket.subject.wallet.wallet_id)
             judgement = ticket.judgement
@@ -131,21 +133,21 @@ class SigningHandler:
                 self.verdicts.again(ticket, turn, held.codes[0])
 
     def resume(self, turn: Turn) -> None:
-        """After a start: judge what is open, so that the owner is asked again; anything else waits to be proposed."""
+        """Restore the open requests that need approval or a delay after a start. Others wait to be proposed again."""
         for ticket in self.tickets.live():
             if ticket.state is State.OPEN and ticket.expires_at_ms >= turn.now.wall_ms:
-                words = self.tickets.words(ticket, turn.now.wall_ms)
-                judgement = self._judge.judge(ticket.subject, words, turn.now)
+                replies = self.tickets.words(ticket, turn.now.wall_ms)
+                judgement = self._judge.judge(ticket.subject, replies, turn.now)
                 if judgement.decision in {Decision.ASK, Decision.WAIT}:
                     ticket.judgement = judgement
 
     def copied(self, turn: Turn) -> None:
-        """The system says that this machine is a copy: its owner is told, and no nonce of before is used."""
+        """Wipe all nonces and alert the owner, because this virtual machine was cloned or restored."""
         self.forget_nonces()
-        text = "this machine was copied or put back: its nonces are dropped, and requests get fresh ones"
+        text = "this machine was cloned or restored from a snapshot; its nonces were discarded and will be replaced"
         turn.notify(Notice(NO_ID, "", text, MACHINE_COPIED))
 
     def forget_nonces(self) -> None:
-        """Drop every nonce in memory: the clocks jumped, so this memory may have been copied."""
+        """Wipe the nonces of all requests, for example because this process's memory may have been cloned."""
         for ticket in self.tickets.whole.values():
             self.verdicts.drop_nonces(ticket)

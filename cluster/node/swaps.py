@@ -1,4 +1,4 @@
-"""A node keeps the terms of swaps, and gives them to any client of the roster: a dead client costs no refund."""
+"""Storage of swap terms at a node. Any client can fetch them, so a refund survives the loss of a client."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from cluster.roster.roster import Roster
 
 
 def keep_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -> None:
-    """Write down the terms of a request's swaps; once it is signed, also that their invoices are used."""
+    """Store the terms of a request's swaps and, if it is signed, mark their invoices as used."""
     if subject.spend.swaps:
         facts, wallet_id = judge.facts(subject, NOTHING_SAID, turn.now), subject.wallet.wallet_id
         for entry in judge.swaps.news_in(facts, wallet_id, turn.now.wall_ms, is_signed=is_signed):
@@ -24,23 +24,23 @@ def keep_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -
 
 
 class SwapHandler:
-    """Answers questions for swaps, within the hour as many as a client's requests may fail."""
+    """Answers clients' queries for swap terms, up to the hourly limit on a client's failed requests."""
 
     def __init__(self, roster: Roster, judge: Judge, request_store: HasQuota) -> None:
         self._roster, self._judge, self._tries = roster, judge, Tries(request_store)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """A coordinator brings a client's question."""
+        """Reply to a relayed query with one page of swap terms."""
         assert isinstance(message.body, SwapsRelay)
         inner = open_inner(message.body.letter, Kind.SWAPS_ASK)
-        header, asked = inner.header, inner.body
-        assert isinstance(asked, SwapsAsk)
+        header, query = inner.header, inner.body
+        assert isinstance(query, SwapsAsk)
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("request-stranger", "the question is not from an enrolled client")
+            raise BadMessage("request-stranger", "the query is not from an enrolled client")
         if header.expires_at_ms < turn.now.wall_ms or not self._tries.one_more(
             header.sender, turn.now.wall_ms
         ):
             return
-        terms = islice(self._judge.swaps.terms_of(header.wallet_id), asked.skip, asked.skip + PAGE)
-        said = SwapsSaid(header.sender, asked.skip, tuple(terms))
-        turn.send_about(header, Kind.SWAPS_SAID, message.header.sender, said)
+        terms = islice(self._judge.swaps.terms_of(header.wallet_id), query.skip, query.skip + PAGE)
+        reply = SwapsSaid(header.sender, query.skip, tuple(terms))
+        turn.send_about(header, Kind.SWAPS_SAID, message.header.sender, reply)

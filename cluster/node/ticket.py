@@ -1,8 +1,9 @@
-"""One request at a node: the ticket of one that is in work, and the trace of one that has ended.
+"""A request's state at a node: a `Ticket` while it is in progress, and a `TicketTrace` once it has ended.
 
-States: `open` (judged; the verdict may change with the owner's answer, the budget or the clock), then `refused` (for
-good: who still wants the spend must ask anew), `closed` (expired unsigned), or `may-be-signed` (a partial signature is
-on disk: never expired or cancelled, its budget stays booked) and at last `final` (a verified transaction was seen).
+A request starts as `open`, when its verdict can still change with the owner's reply, the budget or the clock.
+It becomes `refused` (the client must make a new request), `closed` (expired unsigned) or `may-be-signed`. In
+that state a partial signature is stored, so the request never expires, cannot be cancelled and stays charged to
+the budget. It is `final` once a verified transaction has been seen.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from policy.judging.facts import ChainFacts
 
 
 class State(StrEnum):
-    """How far a request is at this node."""
+    """The state of a request at this node."""
 
     OPEN = "open"
     REFUSED = "refused"
@@ -48,11 +49,11 @@ class State(StrEnum):
 
 @dataclass(slots=True)
 class Ticket:
-    """One request as this node sees it.
+    """A request in progress at this node.
 
-    Records say everything but `judgement`, which is made anew after a start (`judged` is the last that was written
-    down, `facts_kept` what it knew of the chain), and what each coordinator was given: nonces (`batches`), and how
-    often it ordered (`orders`).
+    Most fields are restored from records. `judgement` is recomputed after a start: `judged` is the last one
+    stored, and `facts_kept` the blockchain data stored with it. The nonces given to each coordinator
+    (`batches`) and its number of orders (`orders`) are in memory only.
     """
 
     letter: Message
@@ -76,23 +77,23 @@ class Ticket:
 
     @property
     def subject(self) -> Subject:
-        """What it is about."""
+        """The parsed request."""
         return self.read()
 
     def read(self) -> Subject:
-        """Read the PSBT, once, and only when it is needed: most requests of earlier runs have ended."""
+        """Parse the PSBT on first use and return the result. Most replayed requests have ended and never need it."""
         if self._subject is None:
             self._subject = understand(self.wallet, self.letter)
         return self._subject
 
     @property
     def request(self) -> SignedMessage:
-        """The client's letter, as it was signed."""
+        """The client's signed request."""
         return self.letter.signed
 
     @property
     def psbt_id(self) -> bytes:
-        """As `Subject.psbt_id`, without reading the PSBT as a spend."""
+        """The value of `Subject.psbt_id`, computed without parsing the PSBT as a spend."""
         if not self._psbt_id:
             assert isinstance(self.letter.body, Request)
             self._psbt_id = psbt_id(self.wallet, self.letter.body.leaf, self.letter.body.psbt)
@@ -100,26 +101,26 @@ class Ticket:
 
     @property
     def wallet_id(self) -> bytes:
-        """The id of its wallet."""
+        """The id of the request's wallet."""
         return self.wallet.wallet_id
 
     @property
     def request_id(self) -> bytes:
-        """What letters call it."""
+        """The id of the request."""
         return self.letter.header.request_id
 
     @property
     def live(self) -> bool:
-        """Whether it can still be signed."""
+        """True if the request can still be signed."""
         return self.state in {State.OPEN, State.MAY_BE_SIGNED}
 
     def verdict_ends_at(self, wall_ms: int) -> int:
-        """Until when a verdict of this moment counts."""
+        """Return the expiry of a verdict issued at `wall_ms`."""
         until_ms = wall_ms + VERDICT_LIFE_MS
         return until_ms if self.state is State.MAY_BE_SIGNED else min(until_ms, self.expires_at_ms)
 
     def verdict(self, turn: Turn) -> Verdict:
-        """Its judgement, as others are told it."""
+        """Return the current judgement as a Verdict message."""
         judgement = self.judgement
         if self.state is State.CLOSED:
             judgement = Judgement.refusal(("request-expired",), judgement.policy_digest)
@@ -140,14 +141,16 @@ class Ticket:
         )
 
     def exhausted(self, coordinator: bytes, coordinators: int) -> bool:
-        """Whether this node signs no more of it for this one of so many coordinators."""
+        """Return True if this node has reached its limit of sessions for the request with this coordinator."""
         charter, signed, ordered = self.wallet.charter, len(self.signed), self.orders[coordinator]
         return used_up(charter, signed=signed, ordered=ordered, coordinators=coordinators)
 
 
 @dataclass(slots=True)
 class TicketTrace(Trace):
-    """What is left of a ticket: what a repeated proposal or order is answered, and what this node last thought."""
+    """The summary of an ended request: its last judgement, and what is needed to answer a repeated proposal or
+    order.
+    """
 
     decision: Decision = Decision.REFUSE
     judged: tuple[str, ...] = ()
@@ -158,7 +161,7 @@ class TicketTrace(Trace):
 
 
 def trace_of(ticket: Ticket) -> TicketTrace:
-    """What is kept of a ticket that has ended."""
+    """Return the summary to keep of an ended request."""
     codes = {State.FINAL: ("request-final",), State.CLOSED: ("request-expired",)}
     judged = ticket.judged
     return TicketTrace(
@@ -179,5 +182,5 @@ def trace_of(ticket: Ticket) -> TicketTrace:
 
 
 def _repeatable(signed: dict[bytes, SignedRecord]) -> dict[bytes, SignedRecord]:
-    """Of stored answers, what a repeated order is answered with."""
-    return {key: replace(kept, pubnonces=(), outpoints=(), payments=()) for key, kept in signed.items()}
+    """Return the signature records without the fields that a repeated order does not need."""
+    return {key: replace(record, pubnonces=(), outpoints=(), payments=()) for key, record in signed.items()}

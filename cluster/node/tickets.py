@@ -1,6 +1,6 @@
-"""The requests of a node, what its owner and people said of them, and how records change all of it.
+"""A node's requests and the replies of its owner and approvers to them, all driven by records.
 
-What has ended is kept as a trace (`cluster/node/ticket.py`).
+An ended request is reduced to a trace (`cluster.node.ticket`).
 """
 
 from __future__ import annotations
@@ -53,18 +53,19 @@ from policy.judging.rescuing import is_rescue
 from taproot import OutPoint
 
 MAX_REQUEST_LIFE_MS = 7 * 24 * 3_600_000
-"""No request is good for longer than this, whatever its letter says."""
+"""The longest lifetime of a request, regardless of the expiry in its header."""
 
 MAX_NOTICES = 20
-"""How many notices are shown."""
+"""The number of recent notices that are shown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """The owner's newest answer about a spend: a no for good, a yes for one PSBT until its request expires.
+    """The owner's latest reply about a spend. A rejection never expires, and an approval covers one PSBT until
+    its request expires.
 
-    `freezes` counts the freezes before it. `rejection` is an earlier no to another PSBT of the spend, which this yes
-    lifts for its own PSBT only.
+    `freezes` counts the wallet's earlier freezes. `rejection` is an earlier rejection of another PSBT of the
+    spend, which this approval overrides for its own PSBT only.
     """
 
     word: OwnerReply
@@ -75,131 +76,134 @@ class Said:
 
     @property
     def standing_no(self) -> Said | None:
-        """The no that holds for the spend's other PSBTs, if there is one."""
+        """The rejection that applies to the spend's other PSBTs, if any."""
         return self.rejection if self.word.yes else self
 
 
 class Tickets(RequestStore[Ticket, TicketTrace]):
-    """The requests of one node, and the words of its owner."""
+    """The requests of one node, with the replies to them."""
 
     def __init__(self, wallets: Mapping[bytes, Wallet], judge: Judge, chain: RecordLog) -> None:
         super().__init__(trace_of, chain)
         self._wallets = wallets
         self._judge = judge
-        self._read: Subject | None = None
+        self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
         self.commitments = Commitments()
         self._answers: dict[bytes, Said] = {}
-        self._spoken_of: dict[bytes, bytes] = {}
+        self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
-        self._told: dict[tuple[bytes, str], None] = {}
+        self._notified: dict[tuple[bytes, str], None] = {}
 
     def live(self) -> list[Ticket]:
-        """Those that can still be signed, oldest first."""
+        """Return the requests that can still be signed, oldest first."""
         return [ticket for ticket in self.whole.values() if ticket.live]
 
-    def knows_spend(self, names: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
-        """Whether this node was asked for a spend that goes by one of these ids, whatever it answered."""
-        judged = (one.judged.spend_id for one in self.whole.values() if one.judged is not None)
-        if any(i in names for i in (*judged, *(one.spend_id for one in self.ended.values()))):
+    def knows_spend(self, spend_ids: Collection[bytes], wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
+        """Return True if this node received a request with one of these spend ids, whatever its verdict."""
+        judged = (item.judged.spend_id for item in self.whole.values() if item.judged is not None)
+        if any(i in spend_ids for i in (*judged, *(item.spend_id for item in self.ended.values()))):
             return True
-        if any(True for name in names for _ in self.chain.find(spend_mark(name))):
+        if any(True for spend_id in spend_ids for _ in self.chain.find(spend_mark(spend_id))):
             return True
-        signed = (  # an index of an earlier release has no marks of spends
+        signed = (  # an index written by an earlier release has no spend marks
             read(record)
             for coin in coins
             for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
         )
-        return any(isinstance(one, SignedRecord) and one.spend_id in names for one in signed)
+        return any(isinstance(item, SignedRecord) and item.spend_id in spend_ids for item in signed)
 
     def _another(self) -> Tickets:
         return Tickets(self._wallets, self._judge, self.chain)
 
     def of(self, message: Message) -> Ticket:
-        """The ticket that a letter is about; BadMessage when there is none."""
+        """Return the request that a message refers to. Raises BadMessage if it is unknown or for another wallet."""
         ticket = self.whole.get(message.header.request_id)
         if ticket is None:
-            raise BadMessage("request-unknown", "no such request was proposed here")
+            raise BadMessage("request-unknown", "unknown request")
         if ticket.wallet.wallet_id != message.header.wallet_id:
-            raise BadMessage("letter-wallet", "the request is about another wallet")
+            raise BadMessage("letter-wallet", "the request belongs to another wallet")
         return ticket
 
     def take(self, subject: Subject, message: Message, turn: Turn) -> Ticket:
-        """Remember a request that is new, and was read just now."""
-        self._read = subject
+        """Store a new request that has just been parsed, and return its ticket."""
+        self._just_parsed = subject
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), subject.wallet.wallet_id)
         return self.whole[subject.request_id]
 
-    # The owner's words.
+    # Replies.
 
     def words(self, ticket: Ticket, wall_ms: int) -> Words:
-        """What was said of this spend and counts now, and since when it waits.
+        """Return the owner's and approvers' replies that currently apply to a request, and the start of its
+        delay.
 
-        A yes must not outlive the request that was shown: a client could keep it and have a forgotten payment
-        made a year later. What may be signed already is finished under the yes it began with. Nor must a yes outlive
-        a freeze: a theft that was stopped by it would only have to be asked for again. And a yes holds only for the
-        PSBT that was shown: without its proof, for example, the same lockup would escape every rule about swaps.
+        An approval expires with the request that was shown, or a client could use it for a forgotten payment a
+        year later. A request that may already be signed keeps its approvals past that expiry. A freeze cancels
+        earlier approvals, or a theft that it stopped could simply be requested again. An approval covers only
+        the PSBT that was shown: without its proof, for example, the same lockup would escape every rule about
+        swaps.
         """
-        spend_id, freezes, psbt_id = ticket.subject.spend_id, self._since(ticket), ticket.psbt_id
+        spend_id, freezes, psbt_id = ticket.subject.spend_id, self._freeze_count(ticket), ticket.psbt_id
         begun = ticket.state is State.MAY_BE_SIGNED
-        said = self._answers.get(spend_id)
-        if said is not None and said.psbt_id != psbt_id:
-            said = said.standing_no
-        stands = said is not None and (
-            not said.word.yes or (said.freezes >= freezes and (begun or wall_ms <= said.until_ms))
+        reply = self._answers.get(spend_id)
+        if reply is not None and reply.psbt_id != psbt_id:
+            reply = reply.standing_no
+        is_valid = reply is not None and (
+            not reply.word.yes or (reply.freezes >= freezes and (begun or wall_ms <= reply.until_ms))
         )
         people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
         since_ms = self._waits.since_ms(spend_id, ticket)
-        return Words(said.word if said is not None and stands else None, people, since_ms)
+        return Words(reply.word if reply is not None and is_valid else None, people, since_ms)
 
-    def _since(self, ticket: Ticket) -> int:
-        """After how many freezes a yes must have come: all that there were, but for a rescue, which they leave open."""
+    def _freeze_count(self, ticket: Ticket) -> int:
+        """Return the number of freezes that an approval must postdate: all of them, or 0 for a rescue."""
         wallet_id = ticket.subject.wallet.wallet_id
         profile = self._judge.profiles.profile_for(wallet_id)
         leaves_open = profile is not None and is_rescue(profile, ticket.subject.spend)
         return 0 if leaves_open else self._judge.holds.count(wallet_id)
 
-    # Waits and notices.
+    # Delays and notices.
 
     def starts_waiting(self, ticket: Ticket) -> bool:
-        """Whether its judgement lets it wait, and nothing waited for before."""
+        """Return True if the judgement imposes a delay that has not started yet."""
         waits = ticket.judgement.decision is Decision.WAIT
         return waits and self._waits.since_ms(ticket.subject.spend_id, ticket) is None
 
     def untold(self, ticket: Ticket) -> tuple[str, ...]:
-        """What the owner is to be told of a request and was not told yet."""
+        """Return the request's notices that the owner has not yet been sent."""
         notices = dict.fromkeys(ticket.judgement.notices)
-        return tuple(text for text in notices if (ticket.request_id, text) not in self._told)
+        return tuple(text for text in notices if (ticket.request_id, text) not in self._notified)
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """The newest things that the owner was told, each with the start of its request's id."""
-        newest = list(self._told)[-MAX_NOTICES:]
+        """The latest notices to the owner, each prefixed with its shortened request id."""
+        newest = list(self._notified)[-MAX_NOTICES:]
         return tuple(f"{request_id.hex()[:16]}: {text}" for request_id, text in newest)
 
-    # What the disk alone goes on with.
+    # Archiving.
 
     def choose(self, wall_ms: int) -> None:
-        """Find the ended requests that the next snapshot puts away: nothing that may still happen depends on them.
+        """Select the ended requests that the next snapshot archives, those that nothing can still depend on.
 
-        What was said of a spend counts for every request for it, and a no for good. So all of a spend go at once.
+        A reply applies to every request for its spend, and a rejection never expires. So all requests for a
+        spend are archived together.
         """
-        kept = {one.judged.spend_id for one in self.whole.values() if one.judged is not None}
-        kept |= {spend_id for i, spend_id in self._spoken_of.items() if i in self.whole}
+        retained = {item.judged.spend_id for item in self.whole.values() if item.judged is not None}
+        retained |= {spend_id for i, spend_id in self._replied_spends.items() if i in self.whole}
         since_ms = wall_ms - self.kept_ms
-        kept |= {self._spend_of(one) for one in self.ended.values() if one.expires_at_ms >= since_ms}
-        kept |= {spend_id for spend_id, said in self._answers.items() if said.standing_no is not None}
-        kept |= self.people.refused | self._waits.spend_ids
-        told = {request_id for request_id, _ in list(self._told)[-MAX_NOTICES:]}
-        kept |= {self._spend_of(one) for i, one in self.ended.items() if i in told}
-        self.chosen = frozenset(i for i, one in self.ended.items() if self._spend_of(one) not in kept)
+        retained |= {self._spend_of(item) for item in self.ended.values() if item.expires_at_ms >= since_ms}
+        retained |= {spend_id for spend_id, reply in self._answers.items() if reply.standing_no is not None}
+        retained |= self.people.refused | self._waits.spend_ids
+        notified = {request_id for request_id, _ in list(self._notified)[-MAX_NOTICES:]}
+        retained |= {self._spend_of(item) for i, item in self.ended.items() if i in notified}
+        self.chosen = frozenset(i for i, item in self.ended.items() if self._spend_of(item) not in retained)
 
     def _spend_of(self, trace: TicketTrace) -> bytes:
-        """A request that was never judged names no spend; what the owner or a person said of it does."""
-        return self._spoken_of.get(trace.request_id, trace.spend_id)
+        """Return a trace's spend id. A request that was never judged has one only through a reply to it."""
+        return self._replied_spends.get(trace.request_id, trace.spend_id)
 
     def needs(self, entry: Body) -> bool:
-        """Whether a start must read a record about requests, once those that were chosen are put away."""
+        """Return True if start-up must replay this record once the selected requests are archived."""
         match entry:
             case RequestRecord(request=word) | PersonSaidRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -221,20 +225,22 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 return True
         return self.keeps(request_id)
 
-    def put_away(self, kept: SnapshotRecord) -> None:
-        """What was said of them goes with them."""
+    def put_away(self, snapshot: SnapshotRecord) -> None:
+        """Drop the selected requests from memory, with their replies and notices."""
         spends = {self._spend_of(self.ended[request_id]) for request_id in self.chosen}
-        self._spoken_of = {i: spend_id for i, spend_id in self._spoken_of.items() if i not in self.chosen}
-        self._told = {told: None for told in self._told if told[0] not in self.chosen}
-        super().put_away(kept)
+        self._replied_spends = {
+            i: spend_id for i, spend_id in self._replied_spends.items() if i not in self.chosen
+        }
+        self._notified = {key: None for key in self._notified if key[0] not in self.chosen}
+        super().put_away(snapshot)
         for spend_id in spends:
             self._answers.pop(spend_id, None)
             self.people.forget(spend_id)
 
-    # How records change all this.
+    # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case RequestRecord():
                 self._add(entry, wallet_id)
@@ -247,20 +253,20 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 assert isinstance(message.body, PersonSays)
                 freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
                 ticket = self.whole[message.header.request_id]
-                self._spoken_of[ticket.request_id] = message.body.spend_id
+                self._replied_spends[ticket.request_id] = message.body.spend_id
                 self.people.keep(message, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.psbt_id)
             case WaitRecord():
                 self._waits.start(entry, self.live())
             case NoticeRecord(request_id=request_id, text=text):
-                self._told[request_id, text] = None
+                self._notified[request_id, text] = None
             case SignedRecord():
                 if (
                     entry.request_id in self.whole
-                ):  # else it was put away, and stands for the addresses it used
+                ):  # otherwise it is archived, and the record is retained only for its address indexes
                     ticket = self.whole[entry.request_id]
                     ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
             case SessionRecord():
-                self._signed_with(entry, wallet_id)
+                self._add_session(entry, wallet_id)
             case FinalRecord():
                 if entry.request_id in self.whole:
                     ticket = self.whole[entry.request_id]
@@ -277,27 +283,27 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 pass
 
     def _add(self, entry: RequestRecord, wallet_id: bytes) -> None:
-        """A new request; what its PSBT says was read just now, or is read when it is needed."""
+        """Add a request. Its PSBT was either just parsed, or is parsed on first use."""
         self.sweep(entry.at_ms)
-        message, subject = stored_message(entry.request), self._read
-        self._read = None
+        message, subject = stored_message(entry.request), self._just_parsed
+        self._just_parsed = None
         if subject is not None and subject.request_id != message.header.request_id:
             subject = None
         if wallet_id not in self._wallets:
-            raise LookupError("no such wallet exists")
+            raise LookupError("the request's wallet is unknown")
         wallet = self._wallets[wallet_id] if subject is None else subject.wallet
         until_ms = min(message.header.expires_at_ms, entry.at_ms + MAX_REQUEST_LIFE_MS)
         ticket = Ticket(message, wallet, until_ms, entry.at_ms, _subject=subject)
         self.whole[ticket.request_id] = ticket
 
-    def _signed_with(self, entry: SessionRecord, wallet_id: bytes) -> None:
-        """A session of a wallet of outsiders: their nonces serve its request alone, also when that is put away."""
+    def _add_session(self, entry: SessionRecord, wallet_id: bytes) -> None:
+        """Bind a session's external nonces to its request, even if that request is archived."""
         self.commitments.add(entry, self._wallets[wallet_id].charter.n)
         if entry.request_id in self.whole:
             self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
 
     def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
-        """A refusal stands, but for the owner's own no, which they may take back; anything milder is judged again."""
+        """Apply a judgement. A refusal is final unless it is the owner's own rejection, which they can reverse."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
@@ -309,8 +315,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
 
     def _answered(self, ticket: Ticket, entry: AnswerRecord) -> None:
-        """Keep the answer; a yes opens again what only the owner's own no had refused."""
-        word = OwnerReply(
+        """Apply the owner's reply. An approval reopens a request that the owner had rejected."""
+        reply = OwnerReply(
             entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerRecord)
         )
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
@@ -318,8 +324,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         rejection = before.standing_no if before is not None and entry.yes else None
         if rejection is not None and rejection.psbt_id == ticket.psbt_id:
             rejection = None
-        self._answers[entry.spend_id] = Said(word, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection)
-        self._spoken_of[ticket.request_id] = entry.spend_id
+        self._answers[entry.spend_id] = Said(reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection)
+        self._replied_spends[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes
         if entry.yes and ticket.state is State.REFUSED:
             ticket.state, ticket.judgement = State.OPEN, Judgement.nothing_yet()
@@ -327,7 +333,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
-        """It came to nothing; so did its wait, unless another request with the same PSBT goes on with it."""
+        """Count a request as failed and end its delay. Another request with the same PSBT keeps the delay running."""
         size = len(ticket.request.letter)
         self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
         self.keep_until(ticket.request_id, until_ms)
@@ -338,16 +344,17 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return item.letter.header.sender
 
     def end(self, item: Ticket) -> None:
-        """Keep no more than its trace."""
+        """Replace the ticket with its trace."""
         if self.whole.pop(item.request_id, None) is not None:
             self.ended[item.request_id] = trace_of(item)
             if item.judged is not None:
                 self._waits.stop(item.judged.spend_id, item.request_id)
 
     def settle(self, newest_ms: int) -> None:
-        """All records are read, the last was written then: of what has ended only traces are kept.
+        """Reduce ended requests to traces after the replay. `newest_ms` is the time of the last record.
 
-        A request that an earlier release took and this one cannot read ends here; what was signed of it stays booked.
+        A request that an earlier release accepted but this one cannot parse also ends. Anything signed for it
+        stays charged to the budget.
         """
         for ticket in list(self.whole.values()):
             if not ticket.live and not (ticket.said_no and ticket.expires_at_ms >= newest_ms):
@@ -363,7 +370,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
 
 def gone(message: Message, code: str, turn: Turn, about: bytes = NO_ID) -> None:
-    """Say that what a letter asks for no longer exists, or is not done with the node that it is `about`."""
+    """Reply with Gone. `about` names the signer that this node refuses to sign with, if that is the reason."""
     header = message.header
     body = Gone(code, about)
     turn.send_about(header, Kind.GONE, header.sender, body)
@@ -378,5 +385,5 @@ def tell(
     *,
     session_id: bytes = NO_ID,
 ) -> None:
-    """Say something about a ticket."""
+    """Send a coordinator a message about the ticket's request."""
     turn.send_about(ticket, kind, coordinator, body, session_id=session_id)

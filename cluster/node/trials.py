@@ -1,6 +1,7 @@
-"""What a node would say of a payment: it reads and judges it as a request, and keeps nothing of it.
+"""Trials, in which a node parses and judges a payment like a request but stores nothing.
 
-A node whose policy has tripwires answers none: were it silent only where one lies, trying would find them.
+A node whose policy has tripwires answers no trials. If it were silent only for tripwires, trials would reveal
+them.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 TRIAL_BUSY = "trial-busy"
-"""This client has tried, or asked for, as much as a client may within the hour."""
+"""The code for a client that has reached its hourly limit of trials or requests."""
 
 
 class TrialHandler:
-    """Answers trials."""
+    """Answers clients' trials."""
 
     def __init__(
         self,
@@ -40,7 +41,7 @@ class TrialHandler:
         self._tries = Tries(tickets)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """A coordinator brings a client's trial."""
+        """Reply to a relayed trial with the decision that a real request would get."""
         assert isinstance(message.body, TrialRelay)
         inner = open_inner(message.body.letter, Kind.TRIAL)
         header = inner.header
@@ -52,11 +53,11 @@ class TrialHandler:
         profile = self._judge.profiles.profile_for(wallet.wallet_id)
         if profile is not None and profile.has_tripwires:
             return
-        turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._send(wallet, inner, turn))
+        turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._evaluate(wallet, inner, turn))
 
-    def _send(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialSaid:
+    def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialSaid:
         client = inner.header.sender
-        now_ms = turn.now.wall_ms  # a client that may ask for nothing now may try nothing
+        now_ms = turn.now.wall_ms  # a client that is over its request quota gets no trials either
         if not self._tries.one_more(client, now_ms) or self._tickets.crowded(client, now_ms):
             return TrialSaid(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
         assert isinstance(inner.body, Request)

@@ -1,9 +1,9 @@
-"""Where the secrets live: host keys, shares, nonces, and a key that is being made.
+"""The holder of a node's secrets: host keys, shares, nonces and key generation state.
 
-One narrow door: everything goes in and comes out as plain public values, so that the vault can become a process
-of its own. Shares are in no file: they come from the seed and the recovery data each time, and nonces and the
-secrets of key generation are only ever in memory. An offline node alone keeps two things sealed: the randomness of a
-key in the making, and the seed of a pool if its owner wants one.
+All arguments and results are public or sealed values, so the vault could run as a separate process. Shares are
+never written to a file, but derived from the seed and recovery data at each start. Nonces and key generation
+secrets stay in memory. Only an air-gapped signer stores two more secrets, sealed: the randomness of an
+unfinished key generation and, if its owner wants one, the seed of a nonce pool.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _POOL_NEXT = "assent/pool/next"
 
 
 class NoncesGone(Exception):
-    """The nonces of this request were used, dropped or never given."""
+    """The request's nonces were used, wiped or never generated."""
 
 
 @dataclass(slots=True)
@@ -49,8 +49,8 @@ class Vault:
     """The secrets of one node.
 
     Args:
-        secrets: gives the two secret keys of a wallet index; the vault keeps none that it does not need.
-        sealing_key: 32 bytes, seals what is private but must be on disk.
+        secrets: returns the two secret keys for a wallet index. The vault keeps only those that it needs.
+        sealing_key: the 32-byte key that encrypts private data for storage.
     """
 
     secrets: Callable[[int], Secrets] = field(repr=False)
@@ -62,7 +62,7 @@ class Vault:
 
     @property
     def is_open(self) -> bool:
-        """Whether the shares are here; on a phone they are only for as long as its owner lends them."""
+        """True if the shares are available. On a phone, that is only while the owner has unlocked them."""
         return True
 
     # Signing.
@@ -76,15 +76,15 @@ class Vault:
         tasks: Sequence[SigningTask] | None,
         entropy: bytes,
     ) -> tuple[bytes, ...]:
-        """Fresh nonces for a request, in the place of any older ones, which are destroyed (66 bytes each).
+        """Generate nonces for a request, wiping any older ones, and return the public nonces (66 bytes each).
 
         Args:
-            route: by which way of the wallet it is to be spent; this node must have a part in it.
-            count: how many tasks.
-            tasks: they themselves, where they do not depend on who signs.
+            route: the wallet's spending path, in which this node must take part.
+            count: the number of signing tasks.
+            tasks: the tasks themselves, if they do not depend on who signs.
         """
         self.forget(wallet.wallet_id, request_id)
-        # BIP 445 asks for this last resort: should the entropy ever repeat itself, the count does not.
+        # Defence in depth from BIP 445: the counter differs even if the entropy repeats.
         self._batches += 1
         extra = request_id + self._batches.to_bytes(8, "big")
         batch = self._shares[wallet.wallet_id][route].nonces(count, tasks, extra, entropy)
@@ -94,10 +94,10 @@ class Vault:
     def sign(
         self, wallet: Wallet, request_id: bytes, signers: Sequence[Signer], tasks: Sequence[SigningTask]
     ) -> tuple[bytes, ...]:
-        """The partial signatures of one session; the nonces are gone whatever comes of it.
+        """Return the partial signatures of one session. The nonces are consumed even if signing fails.
 
         Raises:
-            NoncesGone: there are none for this request, or the order makes no session with them.
+            NoncesGone: the request has no nonces, or the signers and tasks do not form a session with them.
         """
         batch = self._nonces.pop((wallet.wallet_id, request_id), None)
         if batch is None:
@@ -108,12 +108,12 @@ class Vault:
             raise NoncesGone from None
 
     def forget(self, wallet_id: bytes, request_id: bytes) -> None:
-        """Destroy the nonces of a request, if there are any."""
+        """Wipe the nonces of a request, if it has any."""
         batch = self._nonces.pop((wallet_id, request_id), None)
         if batch is not None:
             batch.wipe()
 
-    # Signing without network.
+    # Air-gapped signing.
 
     def sign_last(
         self,
@@ -124,11 +124,15 @@ class Vault:
         tasks: Sequence[SigningTask],
         entropy: bytes,
     ) -> Part:
-        """Sign after all others have committed; ValueError when they make no session."""
+        """Return nonces and partial signatures in one step, once all other signers have committed to their
+        nonces.
+
+        Raises ValueError if the signers do not form a valid session.
+        """
         return self._shares[wallet.wallet_id][route].sign_last(me, others, tasks, entropy)
 
     def new_pool(self, wallet: Wallet, size: int, entropy: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-        """The sealed seed of so many nonces, and their public halves."""
+        """Create a pool of `size` nonces, and return its sealed seed and the public nonces."""
         first = seed = tagged_hash("assent/pool/first", entropy)
         pubnonces: list[bytes] = []
         for _ in range(size):
@@ -138,7 +142,7 @@ class Vault:
         return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
 
     def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
-        """The sealed seed of a pool without its next `count` nonces: nothing leads back to those."""
+        """Return the sealed pool seed advanced by `count` nonces. The skipped nonces cannot be derived from it."""
         seed = self.unseal(wallet.wallet_id, sealed)
         for _ in range(count):
             seed = tagged_hash(_POOL_NEXT, seed)
@@ -147,7 +151,11 @@ class Vault:
     def sign_from_pool(
         self, wallet: Wallet, sealed: bytes, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]
     ) -> Part:
-        """Sign with a pool's next nonces. The same seed in another session gives the share away: use it up first."""
+        """Sign with a pool's next nonces.
+
+        Using the same seed in another session leaks the share, so the caller must first advance the stored
+        seed.
+        """
         seed = self.unseal(wallet.wallet_id, sealed)
         parts = []
         for i, task in enumerate(tasks):
@@ -161,34 +169,34 @@ class Vault:
         share = self._shares[wallet.wallet_id][""]
         return share.ahead(tagged_hash("assent/pool/nonce", seed)), tagged_hash(_POOL_NEXT, seed)
 
-    # Making a key.
+    # Key generation.
 
     def keygen_start(self, charter: Charter, session_id: bytes, entropy: bytes, known: Known) -> bytes:
-        """Begin a session, in the place of any older one of this wallet; the participant's first message."""
+        """Start a session, replacing any older one for the wallet, and return this participant's first message."""
         self.keygen_drop(charter)
         dealing = secret_scheme_of(charter).deal(charter, self.secrets(charter.index), entropy, known)
         self._keygens[charter.wallet_id] = _Keygen(session_id, dealing)
         return dealing.message1
 
     def keygen_second(self, charter: Charter, session_id: bytes, message: bytes, entropy: bytes) -> bytes:
-        """The participant's second message. Raises KeygenTrouble."""
+        """Return this participant's second message. Raises KeygenTrouble on failure."""
         return self._running(charter, session_id).second(message, entropy)
 
     def keygen_runs(self, charter: Charter, session_id: bytes) -> bool:
-        """Whether this session's state is still in memory."""
+        """Return True if the session's state is still in memory."""
         keygen = self._keygens.get(charter.wallet_id)
         return keygen is not None and keygen.session_id == session_id
 
     def keygen_finish(self, charter: Charter, session_id: bytes, message: bytes) -> bytes:
-        """The recovery data, from the coordinator's certificate. Raises KeygenTrouble."""
+        """Verify the coordinator's certificate and return the recovery data. Raises KeygenTrouble on failure."""
         return self._running(charter, session_id).finish(message)
 
     def keygen_investigate(self, charter: Charter, session_id: bytes, message: bytes) -> KeygenTrouble:
-        """Whom an investigation message blames for a failed second step."""
+        """Return who is at fault for a failed second step, according to the investigation message."""
         return self._running(charter, session_id).investigate(message)
 
     def keygen_drop(self, charter: Charter) -> None:
-        """Destroy the secrets of a session."""
+        """Wipe the secrets of the wallet's key generation session."""
         keygen = self._keygens.pop(charter.wallet_id, None)
         if keygen is not None:
             keygen.dealing.wipe()
@@ -199,10 +207,13 @@ class Vault:
             raise KeygenTrouble("keygen-lost")
         return keygen.dealing
 
-    # A key that exists.
+    # Existing keys.
 
     def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-        """Take this node's share out of recovery data, checked whole against the charter. Raises KeygenTrouble."""
+        """Verify recovery data against the charter, derive this node's shares and return the wallet.
+
+        Raises KeygenTrouble if the data is invalid or this node is not a member.
+        """
         wallet = read_wallet(charter, recovery_data, known)
         secrets = self.secrets(charter.index)
         me = next(
@@ -217,18 +228,18 @@ class Vault:
             raise KeygenTrouble("recovery-data")
         main = secret_scheme_of(charter).recover(charter, secrets, recovery_data)
         shares = {plan.name: self._leaf_share(charter, plan, me, secrets, known) for plan in charter.leaves}
-        found = {name: share for name, share in shares.items() if share is not None}
-        self._shares[charter.wallet_id] = {"": main} | found
+        held = {name: share for name, share in shares.items() if share is not None}
+        self._shares[charter.wallet_id] = {"": main} | held
         self.keygen_drop(charter)
         return wallet
 
     def _leaf_share(
         self, charter: Charter, plan: LeafPlan, me: int, secrets: Secrets, known: Known
     ) -> Share | None:
-        """This node's part in a recovery leaf, if it has one."""
+        """Return this node's share in a recovery leaf, or None if it has none."""
         if plan.kind == "frost":
             other = self._shares[plan.wallet][""]
-            assert isinstance(other, FrostShare)  # read_wallet found it among the FROST wallets
+            assert isinstance(other, FrostShare)  # read_wallet checked that the leaf names a FROST wallet
             return other.under(other_ids(charter, known[plan.wallet]))
         if me not in plan.keys:
             return None
@@ -238,16 +249,16 @@ class Vault:
         return SingleShare(secrets.signing_key, keys[me])
 
     def acknowledge(self, wallet: Wallet, entropy: bytes) -> bytes:
-        """This member's acknowledgement that a copy of the recovery data exists (64 or 128 bytes)."""
+        """Return this member's signed acknowledgement that the recovery data is backed up (64 or 128 bytes)."""
         scheme, secrets = secret_scheme_of(wallet.charter), self.secrets(wallet.charter.index)
         own = scheme.acknowledge(wallet.charter, secrets, wallet.recovery_data, entropy)
         aux = tagged_hash("assent/aux", entropy)
         return own + schnorr_sign(secrets.host_key, wallet.acknowledgement, aux)
 
-    # Private things on disk.
+    # Encryption of stored data.
 
     def seal(self, wallet_id: bytes, data: bytes, entropy: bytes) -> bytes:
-        """Seal data for a record of this wallet: nonce (24 bytes of `entropy`), then XChaCha20-Poly1305."""
+        """Encrypt data for this wallet's records. The result is a 24-byte nonce and XChaCha20-Poly1305 ciphertext."""
         nonce = entropy[:24]
         sealed = crypto_aead_xchacha20poly1305_ietf_encrypt(
             data, _SEAL_DOMAIN + wallet_id, nonce, self.sealing_key
@@ -255,28 +266,30 @@ class Vault:
         return nonce + sealed
 
     def unseal(self, wallet_id: bytes, sealed: bytes) -> bytes:
-        """What was sealed for this wallet; ValueError when it is not what this node sealed."""
+        """Decrypt data sealed for this wallet. Raises ValueError if it fails authentication."""
         try:
             return crypto_aead_xchacha20poly1305_ietf_decrypt(
                 sealed[24:], _SEAL_DOMAIN + wallet_id, sealed[:24], self.sealing_key
             )
         except (CryptoError, ValueError, TypeError):
-            raise ValueError("a sealed record does not open: another seed, or it was altered") from None
+            raise ValueError(
+                "cannot decrypt a sealed record: it was sealed with another seed, or has been altered"
+            ) from None
 
 
 @dataclass(slots=True)
 class Batch:
-    """Nonces that were given out: still unused, and until when."""
+    """Public nonces that were sent but not yet used, and their expiry."""
 
     pubnonces: tuple[bytes, ...]
     expires_at_ms: int
 
 
 def nonces_of(request_id: bytes, coordinator: bytes) -> bytes:
-    """What the vault calls the nonces of a request at one coordinator."""
+    """Return the vault's key for the nonces of a request with one coordinator."""
     return tagged_hash("assent/request/nonces/v1", request_id, coordinator)
 
 
 def reserved_for(coordinator: bytes) -> bytes:
-    """What stands in the place of a coordinator for the nonces that it has put into a bundle."""
+    """Return the key, used instead of the coordinator's, for the nonces reserved for its bundles."""
     return b"bundle/" + coordinator

@@ -1,7 +1,8 @@
-"""How a node judges a request: it reads it, says its verdict with nonces, hears its owner, and keeps the time.
+"""A node's verdicts: it parses and judges requests, issues nonces, applies its owner's replies and runs their
+timers.
 
-A changed judgement is remembered before it is said; an approval comes with fresh nonces, and is renewed while it
-stands.
+A changed judgement is stored before it is sent. An approval is sent with nonces, and is renewed while it
+remains valid.
 """
 
 from __future__ import annotations
@@ -48,11 +49,11 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 RENEW_BEFORE_MS = 2 * 60_000
-"""An approval is renewed when it has less than this left."""
+"""An approval is renewed when less than this remains of its lifetime."""
 
 
 class Verdicts:
-    """What a node thinks of requests, and says of it."""
+    """Judges requests and sends the verdicts."""
 
     def __init__(
         self,
@@ -72,12 +73,14 @@ class Verdicts:
         self._tickets = tickets
         self._heads = heads
 
-    # What the coordinator brings.
+    # Messages from the coordinator.
 
     def propose(
         self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
     ) -> None:
-        """Read and judge a request that is new, and say so; say again what was said of a known one."""
+        """Parse, store and judge a new request, and send the verdict unless `silently`. Answer a known request
+        again.
+        """
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
         check_asker(self._roster, inner)
@@ -86,7 +89,8 @@ class Verdicts:
             self._send_refusal(inner, coordinator, ("request-wallet",), turn)
             return
         if not wallet.may_sign:
-            self._busy(inner, coordinator, 2_000, turn)  # the others may know before this node that it is
+            # other nodes may learn first that the wallet is ready
+            self._busy(inner, coordinator, 2_000, turn)
             return
         known = self._tickets.whole.get(inner.header.request_id)
         if known is not None:
@@ -119,7 +123,7 @@ class Verdicts:
             self.speak(ticket, coordinator, turn)
 
     def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
-        """Say the first verdict on a request, and ask the owner what is theirs to decide."""
+        """Send the first verdict on a request, and ask the owner if the policy requires it."""
         self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
@@ -133,7 +137,7 @@ class Verdicts:
         spend_id: bytes = NO_ID,
         policy_digest: bytes = NO_ID,
     ) -> None:
-        """A request that cannot be read, is about nothing known here (it leaves no trace), or has ended: say so."""
+        """Refuse a request that is invalid, unknown here or already ended, without storing anything."""
         verdict = Verdict(
             decision=Decision.REFUSE,
             codes=codes[:MAX_CODES],
@@ -158,12 +162,12 @@ class Verdicts:
         self.send_verdict(ticket, coordinator, turn)
 
     def judge_again(self, ticket: Ticket, turn: Turn) -> None:
-        """Judge with the budget, clock and answers of this moment; a changed judgement is remembered."""
+        """Judge a request with the current budgets, clock and replies, and store the judgement if it changed."""
         if not ticket.live:
             return
         subject = ticket.subject
         held = self._heads.held(subject.wallet.wallet_id)
-        if held is not None:  # nothing of it is remembered: it is not a judgement of the request
+        if held is not None:  # not stored, since it concerns this node's log and not the request
             ticket.judgement = held
             self.drop_nonces(ticket)
             return
@@ -172,9 +176,9 @@ class Verdicts:
             digest = self._judge.digest_for(subject.wallet.wallet_id)
             ticket.judgement = Judgement.refusal((NONCES_USED,), digest)
         else:
-            words = self._tickets.words(ticket, turn.now.wall_ms)
-            ticket.judgement = self._judge.judge(subject, words, turn.now)
-            self._carry_out(ticket, turn)
+            replies = self._tickets.words(ticket, turn.now.wall_ms)
+            ticket.judgement = self._judge.judge(subject, replies, turn.now)
+            self._apply_effects(ticket, turn)
         if ticket.judgement.decision is Decision.REFUSE and ticket.state is State.OPEN:
             self.drop_nonces(ticket)
         if ticket.judged is not None and ticket.judgement.same_as(before):
@@ -192,11 +196,12 @@ class Verdicts:
             subject.wallet.wallet_id,
         )
 
-    def _carry_out(self, ticket: Ticket, turn: Turn) -> None:
-        """What a judgement does beside deciding: it starts a wait, tells the owner, freezes the wallet."""
+    def _apply_effects(self, ticket: Ticket, turn: Turn) -> None:
+        """Apply a judgement's side effects: delays, notices, swap terms, the shadow policy's result and freezes."""
         judgement, subject = ticket.judgement, ticket.subject
         wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
-        # In doubt the policy's time may lie days behind, and those would count once it is confirmed.
+        # An untrusted policy clock may be days behind, and those days would count towards the delay once it is
+        # confirmed.
         if self._tickets.starts_waiting(ticket) and not self._judge.clock_in_doubt:
             turn.store(WaitRecord(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
         for notice in self._tickets.untold(ticket):
@@ -210,7 +215,7 @@ class Verdicts:
             turn.store(FrozenRecord(now_ms, "a rule of the policy froze it"), wallet_id)
 
     def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
-        """Say the verdict of this moment and, with an approval, the nonces that go with it."""
+        """Send the current verdict and, if it is an approval, the nonces."""
         tell(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves:
@@ -221,7 +226,10 @@ class Verdicts:
         tell(Kind.NONCES, nonces, ticket, coordinator, turn)
 
     def batch(self, ticket: Ticket, holder: bytes, until_ms: int, turn: Turn) -> Nonces:
-        """The unused nonces that a coordinator, or its bundle, was given; else fresh ones, good until then."""
+        """Return the holder's unused nonces, or generate new ones valid until `until_ms`.
+
+        The holder is a coordinator, or `reserved_for(coordinator)` for a bundle.
+        """
         subject = ticket.subject
         batch = ticket.batches.get(holder)
         if batch is None or batch.expires_at_ms <= turn.now.wall_ms:
@@ -237,7 +245,7 @@ class Verdicts:
         return Nonces(batch.pubnonces, batch.expires_at_ms)
 
     def nonces(self, message: Message, turn: Turn) -> None:
-        """Fresh nonces under a standing approval, or the same live ones; else a verdict, or that they are gone."""
+        """Answer a NonceRequest with nonces if the request is still approved, otherwise with the verdict or Gone."""
         ticket = self._tickets.of(message)
         if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
             gone(message, "nonces-closed", turn)
@@ -251,29 +259,31 @@ class Verdicts:
             return
         self._send_nonces(ticket, message.header.sender, turn)
 
-    # What the owner says, and what time brings.
+    # Owner commands and timers.
 
     def answer(self, answer: Answer, turn: Turn) -> Judgement:
-        """The owner's answer to a request; raises ValueError when there is nothing left to answer."""
+        """Store the owner's reply to a request and return the new judgement. Raises ValueError if it is not
+        accepted.
+        """
         request_id, yes, number = answer.subject, answer.yes, answer.number
         ticket = self._tickets.whole[request_id]
-        said = self._tickets.words(ticket, turn.now.wall_ms).owner
-        refused_by_owner = ticket.state is State.REFUSED and said is not None and not said.yes
+        previous = self._tickets.words(ticket, turn.now.wall_ms).owner
+        refused_by_owner = ticket.state is State.REFUSED and previous is not None and not previous.yes
         if ticket.state is not State.OPEN and not refused_by_owner:
-            raise ValueError(f"the request is {ticket.state}: there is nothing left to answer")
+            raise ValueError(f"the request is {ticket.state}, so it can no longer be approved or rejected")
         if ticket.expires_at_ms < turn.now.wall_ms:
             raise ValueError("the request has expired")
         subject = ticket.subject
         matched = number == request_number(request_id)
         if number and not matched:
             raise ValueError(
-                "the number is not the one that the asking device shows: is this the right request?"
+                "the number does not match the one on the requesting device; check that this is the right request"
             )
         was_approved = ticket.judgement.approves
         policy_ms = self._judge.budget_time(turn.now)
-        kept = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
-        word = kept(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
-        turn.store(word, subject.wallet.wallet_id)
+        record_type = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
+        record = record_type(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
+        turn.store(record, subject.wallet.wallet_id)
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:
             self.drop_nonces(ticket)
@@ -283,13 +293,14 @@ class Verdicts:
             self.send_verdict(ticket, coordinator, turn)
         for (
             other
-        ) in self._tickets.live():  # a no holds for the whole spend, a yes for each request of its PSBT
+            # a rejection covers the whole spend, an approval every request with its PSBT
+        ) in self._tickets.live():
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
                 self.again(other, turn, "owner-refused")
         return ticket.judgement
 
     def tick(self, turn: Turn) -> int | None:
-        """Renew standing approvals, drop old nonces, close what expired; the wall time when to come again."""
+        """Renew approvals, wipe expired nonces and close expired requests. Return the next deadline in wall time."""
         self._tickets.sweep(turn.now.wall_ms)
         due: list[int] = []
         for ticket in self._tickets.live():
@@ -302,13 +313,13 @@ class Verdicts:
                 self._close(ticket, "request-expired", turn)
                 continue
             if ticket.state is State.MAY_BE_SIGNED:
-                continue  # it never expires, so nothing is due
+                continue  # it never expires, so it has no deadline
             due.append(ticket.expires_at_ms + 1)
-            due += self._keep_up(ticket, turn)
+            due += self._renew(ticket, turn)
         return min(due, default=None)
 
-    def _keep_up(self, ticket: Ticket, turn: Turn) -> list[int]:
-        """Renew an approval, or judge again what has waited long enough; when, on the wall clock, to come again."""
+    def _renew(self, ticket: Ticket, turn: Turn) -> list[int]:
+        """Renew an approval, or judge a request whose delay is over. Return its deadlines in wall time."""
         now_ms, until_ms = turn.now.wall_ms, ticket.judgement.wait_until_ms
         if until_ms is not None:
             if self._judge.budget_time(turn.now) >= until_ms:
@@ -324,11 +335,12 @@ class Verdicts:
         return due
 
     def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
-        """Judge again and say so; an approval that is none any more is withdrawn, with its nonces, and with `why`."""
+        """Judge a request again and send the verdict. A lost approval is withdrawn with the code `why`."""
         was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
         self.judge_again(ticket, turn)
         if was_approved and not ticket.judgement.approves:
-            # Those in a bundle stay: a yes that has grown old during the trip can be given again.
+            # Keep the nonces reserved for bundles, since an approval that expires during a round trip can be
+            # given again.
             self.drop_nonces(ticket, *turn.coordinators)
         for coordinator in turn.coordinators:
             if was_approved and not ticket.judgement.approves:
@@ -338,27 +350,30 @@ class Verdicts:
             turn.ask(self.question(ticket))
 
     def judge_all(self, turn: Turn, *, quietly: bool = False) -> None:
-        """Judge everything that is open again, at once: the policy, a freeze or what people say has changed.
+        """Judge every open request again, after a change such as a new policy or a freeze.
 
-        `quietly` says only what is judged otherwise now: a new block comes often, and concerns few.
+        With `quietly`, only changed verdicts are sent. This is for new blocks, which are frequent and affect
+        few requests.
         """
         for ticket in self._tickets.live():
             if ticket.judgement.decision is not Decision.REFUSE and not (
-                quietly and self._stands(ticket, turn)
+                quietly and self._is_unchanged(ticket, turn)
             ):
                 self.again(ticket, turn)
 
-    def _stands(self, ticket: Ticket, turn: Turn) -> bool:
-        words = self._tickets.words(ticket, turn.now.wall_ms)
-        return ticket.judgement.same_as(self._judge.judge(ticket.subject, words, turn.now))
+    def _is_unchanged(self, ticket: Ticket, turn: Turn) -> bool:
+        replies = self._tickets.words(ticket, turn.now.wall_ms)
+        return ticket.judgement.same_as(self._judge.judge(ticket.subject, replies, turn.now))
 
     def question(self, ticket: Ticket) -> Question:
-        """What the owner is asked about a request, in words."""
+        """Return the question to the owner about a request."""
         name = ticket.subject.wallet.charter.name
         return Question(ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms)
 
     def questions(self, wall_ms: int) -> tuple[Question, ...]:
-        """Every request that waits for the owner; one that was only given again, in its newest form."""
+        """Return a question for each request that waits for the owner. Of repeated requests, only the latest is
+        included.
+        """
         waiting = {
             (ticket.psbt_id, ticket.subject.client, ticket.subject.note): ticket
             for ticket in self._tickets.live()
@@ -366,14 +381,14 @@ class Verdicts:
         }
         return tuple(map(self.question, waiting.values()))
 
-    # Small things.
+    # Helpers.
 
     def _close(self, ticket: Ticket, code: str, turn: Turn) -> None:
         self.drop_nonces(ticket)
         turn.store(ClosedRecord(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
 
     def drop_nonces(self, ticket: Ticket, *coordinators: bytes) -> None:
-        """Destroy the nonces of a request, if there are any: those that these were given, or all."""
+        """Wipe a request's nonces for the given coordinators, or all of them if none is given."""
         for coordinator in coordinators or tuple(ticket.batches):
             ticket.batches.pop(coordinator, None)
             self._vault.forget(ticket.wallet.wallet_id, nonces_of(ticket.request_id, coordinator))

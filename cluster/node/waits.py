@@ -21,13 +21,13 @@ class _Wait:
 
 @dataclass(slots=True)
 class Waits:
-    """The requests that wait, by spend id and request id."""
+    """The delayed requests, by spend id and request id."""
 
     _waits: dict[bytes, dict[bytes, _Wait]] = field(default_factory=dict)
 
     @property
     def spend_ids(self) -> set[bytes]:
-        """The spends for which a request waits."""
+        """The ids of the spends that have a delayed request."""
         return set(self._waits)
 
     def since_ms(self, spend_id: bytes, ticket: Ticket) -> int | None:

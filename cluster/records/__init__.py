@@ -1,1 +1,1 @@
-"""What a machine remembers: one struct for each kind of record, in a chain."""
+"""The persistent state of a machine: a hash-chained log of records, with a struct for each kind."""

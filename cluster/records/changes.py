@@ -1,4 +1,4 @@
-"""The records of looser policies on their way: a node's own, and those it hears of (`cluster.node.own_changes`)."""
+"""Records of pending policy changes, a node's own (see `cluster.node.own_changes`) and those of its peers."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from cluster.messages.policies import ProfileText
 from cluster.records.log import Body
 
 Payees = tuple[tuple[Bytes32, bytes], ...]
-"""Lists of payees, each with its digest and packed (`policy.profile.payee_lists`)."""
+"""Payee lists, each as its digest and packed content (`policy.profile.payee_lists`)."""
 
 
 class ChangeProposed(Body, frozen=True):
-    """The owner wants a looser profile: what binds its id, and the texts that would be in force.
+    """The owner proposed a looser profile: the fields that the change id commits to, and the new texts.
 
-    `sure` says that its time is not the owner's word alone (`cluster.node.own_changes`).
+    `sure` is True if `since_ms` does not rest on the owner's clock confirmation alone.
     """
 
     version: Count
@@ -27,13 +27,13 @@ class ChangeProposed(Body, frozen=True):
 
 
 class ChangeListsProposed(ChangeProposed, frozen=True):
-    """The same of a profile that names files of payees, with their content."""
+    """A `ChangeProposed` for a profile that refers to payee files, with their content."""
 
     payees: Payees = ()
 
 
 class ChangeDelayed(Body, frozen=True):
-    """The clock was set anew while a change waited: its cooldown counts from `since_ms`, so it got no shorter."""
+    """The clock was set while a change was pending. Its cooldown now starts at `since_ms`, so it is not shortened."""
 
     change_id: Bytes32
     since_ms: Millis
@@ -41,7 +41,7 @@ class ChangeDelayed(Body, frozen=True):
 
 
 class ConsentRecord(Body, frozen=True):
-    """Somebody agreed to a change of this node's, or cancelled it; their letter proves it."""
+    """A node or approver consented to, or cancelled, one of this node's changes. The signed message is the proof."""
 
     change_id: Bytes32
     who: Bytes32
@@ -50,7 +50,7 @@ class ConsentRecord(Body, frozen=True):
 
 
 class ChangeEnded(Body, frozen=True):
-    """A change ended (this node's own, or one it was told of): how, and by whom if by somebody."""
+    """A change of this node or a peer ended. `code` says how, and `by` names who ended it, if anyone."""
 
     change_id: Bytes32
     code: Code
@@ -58,13 +58,13 @@ class ChangeEnded(Body, frozen=True):
 
 
 class ChangeHeard(Body, frozen=True):
-    """Another node announced a change of its policy, in the letter that it signed."""
+    """A peer's signed announcement of a change to its policy."""
 
     letter: SignedMessage
 
 
 class ChangeAnswered(Body, frozen=True):
-    """This node's owner agreed to another node's change, or cancelled it."""
+    """This node's owner consented to, or cancelled, a peer's change."""
 
     change_id: Bytes32
     yes: bool

@@ -1,4 +1,4 @@
-"""What is remembered of time: starts, the clock that budgets go by, and what moved with it."""
+"""Records about time: starts, the policy clock, and adjustments that follow a clock change."""
 
 from __future__ import annotations
 
@@ -7,19 +7,20 @@ from cluster.records.log import Body
 
 
 class BootRecord(Body, frozen=True):
-    """The machine started: its boot id."""
+    """The machine started with this boot id."""
 
     boot_id: Bytes16
 
 
 class ClockRecord(Body, frozen=True):
-    """The time that budgets go by, in ms, so that a restart knows where it stood."""
+    """A reading of the policy clock, which budgets use, so that it resumes from here after a restart."""
 
     policy_ms: Millis
 
 
 class HourRecord(Body, frozen=True):
-    """Peers or the owner confirmed the hour, and it is another than the policy's time, or was never confirmed before.
+    """Peers or the owner confirmed the wall time, either for the first time or as differing from the policy
+    clock.
 
     The fields are those of `policy.budget.clock.Hour`.
     """
@@ -30,9 +31,9 @@ class HourRecord(Body, frozen=True):
 
 
 class SpendsMoved(Body, frozen=True):
-    """What was signed while the clock was in doubt, from `since_ms` to `until_ms`, counts so much later.
+    """Spends signed from `since_ms` to `until_ms`, while the clock was untrusted, count as `by_ms` later.
 
-    The time that the machine was off lies before it. `by_ms` is None while nobody knows how much that was.
+    This places the machine's downtime before those spends. `by_ms` is None while the downtime is unknown.
     """
 
     since_ms: Millis
@@ -41,11 +42,12 @@ class SpendsMoved(Body, frozen=True):
 
 
 class RecoveredRecord(Body, frozen=True):
-    """This node was rebuilt from words and recovery data: its budgets start exhausted at this time.
+    """The node was restored from its seed phrase and recovery data, so its budgets start exhausted at this
+    time.
 
-    Written once more, `confirmed`, when the time is confirmed for the first time after: the machine may have been
-    rebuilt with its clock set back, and its windows would else be over at once. In a coordinator's chain it says,
-    before the first start, that its database was lost and begins anew.
+    It is written again, with `confirmed`, when the clock is first confirmed. Otherwise a restore with the clock
+    set back would make every budget window expire at once. In a coordinator's log, before the first boot
+    record, it means that the database was lost and recreated.
     """
 
     confirmed: bool

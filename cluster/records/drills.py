@@ -1,4 +1,4 @@
-"""The records of drills at a node: what it signed, and the last one that went well."""
+"""Records of drills at a node: its partial signatures and the drills that passed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class DrillSigned(Body, frozen=True):
-    """A partial signature of a drill that may leave: its session, the nonce it used up, and when it counts."""
+    """A drill's partial signature, stored before it is sent, with its session, used nonce and policy clock time."""
 
     drill_id: Bytes32
     round: Count
@@ -18,7 +18,7 @@ class DrillSigned(Body, frozen=True):
 
 
 class DrillPassed(Body, frozen=True):
-    """A drill in which this node signed went well: the signature of its round was whole, and the copy fits."""
+    """A drill passed at this node: a round that it signed has a valid signature, and the client's copy matches."""
 
     drill_id: Bytes32
     participants: tuple[Count, ...]

@@ -1,4 +1,4 @@
-"""The records of freezes by others: what this node said, what it heard, and what a clock that was set cost nobody."""
+"""Records of cluster-wide freezes: those issued, those received, and their adjustment after a clock change."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class FreezeIssued(Body, frozen=True):
-    """This node's owner froze the wallet at every node: for how long, since when by the policy clock."""
+    """This node's owner froze the wallet at every node for `wanted_ms`, from `policy_ms` on the policy clock."""
 
     freeze_id: Bytes32
     wanted_ms: Millis
@@ -15,9 +15,10 @@ class FreezeIssued(Body, frozen=True):
 
 
 class FreezeHeard(Body, frozen=True):
-    """Another node or a person froze the wallet here: their letter, from when until when by the policy clock.
+    """Another node or an approver froze the wallet here: the signed message, and the period on the policy
+    clock.
 
-    `sure` says that peers vouched for the clock then.
+    `sure` is True if peers had confirmed the clock at that time.
     """
 
     word: SignedMessage
@@ -29,7 +30,7 @@ class FreezeHeard(Body, frozen=True):
 
 
 class FreezeDelayed(Body, frozen=True):
-    """What release 1 wrote for `FreezeMoved`, always as sure."""
+    """The older form of `FreezeMoved`, read as if `sure` were True."""
 
     freeze_id: Bytes32
     issuer: Bytes32
@@ -38,9 +39,9 @@ class FreezeDelayed(Body, frozen=True):
 
 
 class FreezeMoved(Body, frozen=True):
-    """The clock was set anew while a freeze held: it counts anew from and until, so that it got no shorter.
+    """The clock was set during a freeze, whose period was moved so that it is not shortened.
 
-    `sure` says that these times are not the owner's word alone.
+    `sure` is True if these times do not rest on the owner's clock confirmation alone.
     """
 
     freeze_id: Bytes32

@@ -1,4 +1,4 @@
-"""The records about heads of record chains: what peers said of theirs, whom a node doubts, and its own quarantine."""
+"""Records for rollback detection: peers' log heads, untrusted peers, and this node's own quarantine."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.records.log import Body
 
 
 class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The furthest that a peer was known to have come, and the letter in which it said so."""
+    """The most advanced known log head of a peer, with the signed message that states it."""
 
     node: Bytes32
     lineage: Count
@@ -21,13 +21,13 @@ class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class PeerHeads(Body, frozen=True):
-    """Where other nodes' chains stood, so that each can be told after a restart of either."""
+    """The log heads of peers, stored so that a rollback is still detected after either side restarts."""
 
     heads: Annotated[tuple[PeerHead, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class PeerDoubted(Body, frozen=True):
-    """A peer's own letters prove that two of it live, or that its chain lost records: nothing is signed with it."""
+    """A peer's own messages prove that it was cloned or rolled back, so this node does not sign with it."""
 
     node: Bytes32
     code: Code
@@ -37,15 +37,15 @@ class PeerDoubted(Body, frozen=True):
 
 
 class PeerTrusted(Body, frozen=True):
-    """The owner dealt with what was doubted of a peer, or the peer's own owner did, as its new lineage says."""
+    """An untrusted peer is trusted again, because this node's owner said so or the peer started a new lineage."""
 
     node: Bytes32
 
 
 class QuarantineRecord(Body, frozen=True):
-    """This chain lost records: it ends at `height`, and was at `seen_height`, as `by` knows (zeros: the anchor).
+    """This log was rolled back: it ends at `height`, but `by` (zeros for the anchor) saw it at `seen_height`.
 
-    `letter` is this node's own statement of that, where a peer had it.
+    `letter` is this node's own signed statement of that height, if a peer supplied it.
     """
 
     lineage: Count
@@ -57,6 +57,6 @@ class QuarantineRecord(Body, frozen=True):
 
 
 class LineageRecord(Body, frozen=True):
-    """From here on the chain is another lineage: what was lost is accepted, by the owner or by a recovery."""
+    """A new lineage of the log begins, because the owner or a recovery accepted the loss of records."""
 
     lineage: Count

@@ -1,4 +1,4 @@
-"""The records that let nodes give a coordinator its memory back."""
+"""Records with which nodes can restore a coordinator's state."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class SessionRecord(Body, frozen=True):
-    """A node signed in a session that outsiders end: everybody's nonces, and its own psigs."""
+    """A session that external signers complete: every signer's nonces, and this node's partial signatures."""
 
     request_id: Bytes32
     session_id: Bytes32
@@ -15,7 +15,7 @@ class SessionRecord(Body, frozen=True):
 
 
 class WalletHeld(Body, frozen=True):
-    """A coordinator was given a wallet that it had not; `request` is who proposed it, where that is known."""
+    """A wallet that a coordinator received from a node. `request` is the client's proposal, if known."""
 
     charter: bytes
     recovery_data: bytes

@@ -1,7 +1,7 @@
-"""The bodies of records: what a node and a coordinator remember, one struct a kind.
+"""The record bodies of nodes and coordinators, and the table of record kinds.
 
-`note` makes a record and `read` takes it apart again; both know the kind from the struct's name. Every body has
-a time, `at_ms` on the wall clock. Nothing secret stands in a record unsealed.
+`note` encodes a body as a record, and `read` decodes it. Every body has a wall clock time, `at_ms`. No record
+contains an unsealed secret.
 """
 
 from __future__ import annotations
@@ -61,16 +61,17 @@ Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 
 
 class RosterRecord(Body, frozen=True):
-    """The owner compared the roster's words and accepted it; `network` is repeated for the eye."""
+    """The roster that the owner accepted after comparing its fingerprint."""
 
     roster: bytes
 
 
 class PolicyRecord(Body, frozen=True):
-    """The profile in force from here on, as the text the owner wrote, with the text of the one that it extends.
+    """The profile that is active from here on, as written by the owner, with the text of its base profile.
 
-    Versions count from 1, for each wallet id; `previous` is the digest that held before (zeros: none), `policy_ms`
-    when it took force by the policy clock, and `listed` since when each script has stood in one of its lists.
+    Versions count from 1 for each wallet id. `previous` is the previous profile's digest (zeros if none).
+    `policy_ms` is the activation time on the policy clock. `listed` gives the time since which each script has
+    been in one of the profile's lists.
     """
 
     version: Count
@@ -83,10 +84,10 @@ class PolicyRecord(Body, frozen=True):
 
 
 class PolicyListsRecord(PolicyRecord, frozen=True):
-    """A profile in force that names files of payees: with their content, each digest and the packed list.
+    """A `PolicyRecord` for a profile that refers to payee files, with each file's digest and packed content.
 
-    There may be very many, so `listed` is empty: of all listed scripts in order `places` says by two bytes each which
-    of `dates` it has.
+    The lists can be long, so `listed` is empty. Instead, `places` holds a two-byte index into `dates` for each
+    listed script, in order.
     """
 
     payees: Payees
@@ -95,21 +96,21 @@ class PolicyListsRecord(PolicyRecord, frozen=True):
 
 
 class CharterRecord(Body, frozen=True):
-    """A client proposed a wallet; the letter is kept as proof of who did."""
+    """A client proposed a wallet. The signed request proves which client."""
 
     request: SignedMessage
     charter: bytes
 
 
 class CharterAnswered(Body, frozen=True):
-    """The owner's answer to a proposed wallet."""
+    """The owner's approval or rejection of a proposed wallet."""
 
     charter_digest: Bytes32
     yes: bool
 
 
 class KeygenStarted(Body, frozen=True):
-    """The coordinator has every first message of this session (its own record; they are public)."""
+    """The coordinator has received every participant's first message for this session. The messages are public."""
 
     charter_digest: Bytes32
     session_id: Bytes32
@@ -118,7 +119,7 @@ class KeygenStarted(Body, frozen=True):
 
 
 class KeygenSecond(Body, frozen=True):
-    """A second message: a node's own, written before it leaves, or one the coordinator received."""
+    """A second ChillDKG message. A node stores its own before sending it, and the coordinator stores those received."""
 
     charter_digest: Bytes32
     session_id: Bytes32
@@ -127,7 +128,7 @@ class KeygenSecond(Body, frozen=True):
 
 
 class KeygenFailed(Body, frozen=True):
-    """The session ended without a key."""
+    """A key generation session ended without a key."""
 
     charter_digest: Bytes32
     session_id: Bytes32
@@ -135,44 +136,44 @@ class KeygenFailed(Body, frozen=True):
 
 
 class WalletRecord(Body, frozen=True):
-    """A wallet's key exists: its charter, and the recovery data (sealed in a node, plain in a coordinator)."""
+    """A wallet's key was generated: its charter and recovery data (sealed at a node, plain at a coordinator)."""
 
     charter: bytes
     recovery_data: bytes
 
 
 class WalletBorn(Body, frozen=True):
-    """A wallet that came from a backup was made then: no coin of it is older."""
+    """The creation time of a wallet restored from a backup. None of its UTXOs is older."""
 
     made_ms: Millis
 
 
 class CopyConfirmed(Body, frozen=True):
-    """The owner showed that a copy of the recovery data exists; the acknowledgement that followed."""
+    """The owner proved that a backup of the recovery data exists, and the node signed this acknowledgement."""
 
     ack: Ack
 
 
 class WalletComplete(Body, frozen=True):
-    """Every member acknowledged: addresses may be shown."""
+    """Every member has acknowledged the wallet, so its addresses may be shown."""
 
     acks: tuple[Ack, ...]
 
 
 class AddressRecord(Body, frozen=True):
-    """A client handed out a receiving address: its index, so that the next one is another."""
+    """A client issued the receive address with this index, so it is not issued again."""
 
     index: Count
 
 
 class RequestRecord(Body, frozen=True):
-    """A client's request, as it was signed; in a node this comes with its judgement in the same step."""
+    """A client's signed request. A node stores its judgement in the same step."""
 
     request: SignedMessage
 
 
 class JudgedRecord(Body, frozen=True):
-    """The node's judgement of a request, under one policy."""
+    """The node's decision on a request under the policy with `policy_digest`."""
 
     request_id: Bytes32
     spend_id: Bytes32
@@ -182,9 +183,11 @@ class JudgedRecord(Body, frozen=True):
 
 
 class AnswerRecord(Body, frozen=True):
-    """The owner's answer to a request. Whoever asks again, a no holds for the spend and a yes for the same PSBT.
+    """The owner's reply to a request. A rejection covers any request for the spend, an approval only the same
+    PSBT.
 
-    `policy_ms` is when, by the policy clock; `matched` says that it came with the number the asking device shows.
+    `policy_ms` is the time on the policy clock. `matched` is True if the owner entered the number shown on the
+    requesting device.
     """
 
     request_id: Bytes32
@@ -195,58 +198,58 @@ class AnswerRecord(Body, frozen=True):
 
 
 class UnlockedAnswerRecord(AnswerRecord, frozen=True):
-    """The owner's yes from an unlocked terminal: it counts only where a tier takes one without the passphrase."""
+    """An owner's approval from an unlocked terminal. It counts only for tiers that do not require the passphrase."""
 
 
 class PersonSaidRecord(Body, frozen=True):
-    """What a person signed about a spend, as they signed it; in a node, also for when the policy's clock counts it."""
+    """An approver's signed reply about a spend. At a node, `policy_ms` is its time on the policy clock."""
 
     word: SignedMessage
     policy_ms: Millis
 
 
 class WaitRecord(Body, frozen=True):
-    """The policy let a PSBT of this spend wait for the first time: since when, by the policy clock."""
+    """The start, on the policy clock, of a delay that the policy imposed on a PSBT of this spend."""
 
     spend_id: Bytes32
     since_ms: Millis
 
 
 class NoticeRecord(Body, frozen=True):
-    """Something that the policy wants the owner told of a request."""
+    """A notification about a request that the policy sent to the owner."""
 
     request_id: Bytes32
     text: Text
 
 
 class FrozenRecord(Body, frozen=True):
-    """The wallet is frozen at this node from here on: why."""
+    """The wallet is frozen at this node from here on, for the reason `why`."""
 
     why: Text
 
 
 class ThawedRecord(Body, frozen=True):
-    """The owner lets the wallet spend again at this node."""
+    """The owner ended this node's own freeze of the wallet."""
 
 
 class GrantRecord(Body, frozen=True):
-    """The owner granted something: the exact bytes of it, and the signature of this node's own identity key."""
+    """A grant by the owner: its exact bytes, signed with this node's identity key."""
 
     grant: bytes
     signature: Bytes64
 
 
 class GrantRevoked(Body, frozen=True):
-    """The owner ended a grant, from here on."""
+    """The owner revoked a grant."""
 
     grant_id: Bytes32
 
 
 class SignedRecord(Body, frozen=True):
-    """Partial signatures that may leave: the session, the nonces they used up, and when the budget counts them.
+    """Partial signatures, stored before they are sent, with their session, used nonces and budget time.
 
-    What the budget and the wallet count stands here too (`leaving_sats` of these coins, the first index beyond the
-    addresses used), so that a start need not read the PSBT again.
+    The record also holds what budgets and the wallet need (amounts, outpoints and the next unused address
+    indexes), so that start-up does not have to parse the PSBT again.
     """
 
     request_id: Bytes32
@@ -270,7 +273,7 @@ class SignedRecord(Body, frozen=True):
 
 
 class FinalRecord(Body, frozen=True):
-    """The request ended in this verified transaction; the first index beyond the addresses that it uses."""
+    """The verified transaction that completed a request, and the first address indexes beyond those that it uses."""
 
     request_id: Bytes32
     signatures: tuple[TaskSignatures, ...]
@@ -281,21 +284,21 @@ class FinalRecord(Body, frozen=True):
 
 
 class CosigningRecord(Body, frozen=True):
-    """All nodes of a quorum signed; an outsider is to sign last: everybody's part, as it stands."""
+    """Every participant's part so far in a session that all nodes have signed and an external signer must complete."""
 
     request_id: Bytes32
     parts: tuple[SignerPart, ...]
 
 
 class ClosedRecord(Body, frozen=True):
-    """The request ended without a signature of this node: why."""
+    """The request ended without this node's signature, for the reason `code`."""
 
     request_id: Bytes32
     code: Code
 
 
 class ComplaintRecord(Body, frozen=True):
-    """Somebody sent what they should not have: who, a code, and the letter where it proves something."""
+    """The party `about` sent an invalid message. `evidence` holds the message if it proves misbehaviour."""
 
     about: Bytes32
     code: Code
@@ -303,7 +306,7 @@ class ComplaintRecord(Body, frozen=True):
 
 
 class UsedRecord(Body, frozen=True):
-    """The owner vouches that a wallet's addresses below these indexes are used (at a recovery)."""
+    """The owner declared, during a recovery, that the wallet's addresses below these indexes are used."""
 
     next_receive: Count
     next_change: Count
@@ -382,18 +385,18 @@ KINDS: dict[str, type[Body]] = {
     "pool-drawn": PoolDrawn,
     "snapshot": SnapshotRecord,
 }
-"""The name under which each kind of body is stored."""
+"""The stored name of each kind of record."""
 
 _NAMES = {body: kind for kind, body in KINDS.items()}
 
 
 def note(body: Body, wallet_id: bytes = NO_WALLET) -> Record:
-    """The record that remembers `body` about one wallet (32 bytes) or none."""
+    """Encode `body` as a record about the wallet with `wallet_id` (32 bytes), or about no wallet."""
     return Record(_NAMES[type(body)], wallet_id, encode(body))
 
 
 def read(record: Record) -> Body:
-    """What a record says; ValueError when its kind is unknown or its body is not in its one encoding."""
+    """Decode a record's body. Raises ValueError if its kind is unknown or its encoding is not canonical."""
     body = KINDS.get(record.kind)
     if body is None:
         raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")

@@ -1,4 +1,4 @@
-"""A chain of records in memory: for a machine that keeps nothing, and for tests of those that do."""
+"""An in-memory record log, for machines without storage and for tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.records.snapshots import SnapshotRecord, unpacked
 
 
 class Listed:
-    """Reads a list, which may grow at its end; see `cluster.records.past.Chain`."""
+    """A `cluster.records.past.RecordLog` backed by a list, to which the caller may append."""
 
     def __init__(self, records: Sequence[Record] = ()) -> None:
         self._records = records
@@ -21,8 +21,8 @@ class Listed:
         self._snapshot = -1
 
     def standing(self) -> Iterator[Placed]:
-        """What a start reads."""
-        self._follow()
+        """Yield the records that start-up replays, each with the log head after it."""
+        self._index_new_records()
         heights: list[int] = []
         if self._snapshot >= 0:
             newest = read(self._records[self._snapshot])
@@ -32,27 +32,31 @@ class Listed:
             yield self._records[height], self._heads[height + 1]
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """What was marked so before the newest snapshot, the newest first."""
-        self._follow()
-        found = (height for height in reversed(self._marked.get(mark, [])) if height < self._snapshot)
-        return (self._records[height] for height in found)
+        """Return the records before the latest snapshot that are indexed under `mark`, newest first."""
+        self._index_new_records()
+        heights = (height for height in reversed(self._marked.get(mark, [])) if height < self._snapshot)
+        return (self._records[height] for height in heights)
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """The marks of all requests before the newest snapshot whose ids begin with these bytes."""
-        self._follow()
+        """Return the marks of the requests before the latest snapshot whose ids begin with `start`."""
+        self._index_new_records()
         marked = sorted((mark, heights[0]) for mark, heights in self._marked.items())
         return (mark for mark, first in marked if mark.startswith(b"r" + start) and first < self._snapshot)
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
-        """Everything that was signed away from a wallet, the newest first."""
-        return (one for one in reversed(self._records) if (one.kind, one.wallet_id) == ("signed", wallet_id))
+        """Return all `signed` records of a wallet, newest first."""
+        return (
+            record
+            for record in reversed(self._records)
+            if (record.kind, record.wallet_id) == ("signed", wallet_id)
+        )
 
     def hash_at(self, height: int) -> bytes:
-        """The hash that the chain had when it held so many records; empty when it never did."""
-        self._follow()
+        """Return the log's hash after `height` records, or empty bytes if it never had that many."""
+        self._index_new_records()
         return self._heads[height].hash if 0 <= height < len(self._heads) else b""
 
-    def _follow(self) -> None:
+    def _index_new_records(self) -> None:
         for height in range(len(self._heads) - 1, len(self._records)):
             record = self._records[height]
             self._heads.append(self._heads[-1].after([record]))

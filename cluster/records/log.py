@@ -1,4 +1,4 @@
-"""Records: what a machine remembers, in order, each holding the hash of the one before it."""
+"""Records and the hash chain that links them into a log."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from cluster.messages.kinds import Millis
 from curve import tagged_hash
 
 GENESIS = bytes(32)
-"""Stands where the first record names the one before it."""
+"""The previous hash of the first record."""
 
 NO_WALLET = bytes(32)
-"""The wallet id of records that are about no one wallet."""
+"""The wallet id of records that do not belong to a particular wallet."""
 
 
 class Record(Struct, frozen=True):
-    """One thing to remember: a kind (short ASCII), the wallet it is about (32 bytes) and an encoded body."""
+    """One log entry: its kind (short ASCII), wallet id (32 bytes) and encoded body."""
 
     kind: str
     wallet_id: bytes
@@ -25,7 +25,7 @@ class Record(Struct, frozen=True):
 
 
 def record_hash(prev: bytes, height: int, record: Record) -> bytes:
-    """The hash of a record at `height` (the first is 0) after the record whose hash is `prev` (32 bytes)."""
+    """Return the hash of the record at `height` (from 0), chained to the previous hash `prev` (32 bytes)."""
     kind = record.kind.encode()
     return tagged_hash(
         "assent/record",
@@ -40,13 +40,13 @@ def record_hash(prev: bytes, height: int, record: Record) -> bytes:
 
 
 class Head(Struct, frozen=True):
-    """Where a chain of records stands: how many there are, and the hash of the last."""
+    """The head of a record log: the number of records and the hash of the last."""
 
     height: int = 0
     hash: bytes = GENESIS
 
     def after(self, records: Iterable[Record]) -> Head:
-        """Where the chain stands once these records follow."""
+        """Return the head after appending `records`."""
         head = self
         for record in records:
             head = Head(head.height + 1, record_hash(head.hash, head.height, record))
@@ -54,13 +54,13 @@ class Head(Struct, frozen=True):
 
 
 class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What all records hold: when they were written."""
+    """The base class of record bodies. `at_ms` is the wall time at which the record was written."""
 
     at_ms: Millis
 
 
 class Anchored(Struct, frozen=True):
-    """What the anchor beside the database said at the start: the head it vouches for, or why it says nothing."""
+    """The anchor as read at start-up: the log head that it attests, or in `fault` the reason why there is none."""
 
     head: Head | None = None
     lineage: int = 0
@@ -68,4 +68,4 @@ class Anchored(Struct, frozen=True):
 
 
 NO_ANCHOR = Anchored()
-"""A node that nobody gave an anchor: its peers vouch for it."""
+"""The value for a node without an anchor, which relies on its peers to detect a rollback."""

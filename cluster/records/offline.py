@@ -1,4 +1,4 @@
-"""The records around a device without network: its own, and what a coordinator knows of it."""
+"""Records of air-gapped signing, at the signer itself and at a coordinator."""
 
 from __future__ import annotations
 
@@ -7,38 +7,38 @@ from cluster.records.log import Body
 
 
 class OfflineRunRecord(Body, frozen=True):
-    """An offline node took a bundle that says it was made at this time, about this request (zeros: none)."""
+    """An air-gapped signer processed a bundle dated `at_ms`, about this request (zeros if none)."""
 
     request_id: Bytes32
 
 
 class KeygenDealt(Body, frozen=True):
-    """The randomness of an offline node's first message, sealed: it is switched off between the steps."""
+    """The sealed randomness of an air-gapped signer's first ChillDKG message, since it is off between steps."""
 
     charter_digest: Bytes32
     sealed: bytes
 
 
 class PoolMoved(Body, frozen=True):
-    """Where an offline node's pool stands; a file of the pool that says otherwise is not used."""
+    """The current position of an air-gapped signer's nonce pool. A pool file that disagrees is not used."""
 
     mark: Bytes32
 
 
 class OfflineHeard(Body, frozen=True):
-    """A coordinator was handed an answer of this node, so bundles are for it unless another is named."""
+    """A coordinator received an answer from this air-gapped signer, which becomes the default for bundles."""
 
     node: Bytes32
 
 
 class PoolRecord(Body, frozen=True):
-    """A coordinator has this Pool, in the place of its maker's older one for the wallet."""
+    """A nonce pool that a coordinator received. It replaces the signer's previous pool for the wallet."""
 
     pool: SignedMessage
 
 
 class PoolDrawn(Body, frozen=True):
-    """A coordinator has put a node's pool into bundles up to this number."""
+    """A coordinator has put a signer's pool nonces into bundles, up to the index `drawn`."""
 
     node: Bytes32
     drawn: Count

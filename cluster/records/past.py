@@ -1,6 +1,6 @@
-"""How a machine finds records again that it does not keep in memory: by a mark of what they are about.
+"""Index keys, called marks, for looking up records that are no longer in memory.
 
-A mark is a letter for its kind and 16 bytes: of a request the start of its id, of anything else a hash.
+A mark is one type byte and 16 more bytes: the prefix of a request or spend id, or a hash for anything else.
 """
 
 from __future__ import annotations
@@ -26,55 +26,55 @@ from curve import tagged_hash
 _BYTES = 16
 
 Placed = tuple[Record, Head]
-"""A record, and where the chain stands with it."""
+"""A record and the log head after it."""
 
 
 class RecordLog(Protocol):
-    """The records of a machine: what a start reads of them, and the way to all others."""
+    """Read access to a machine's records: the replay at start-up, and lookups of older records."""
 
     def standing(self) -> Iterator[Placed]:
-        """In order: what the newest snapshot says that a start reads, the snapshot itself, and all that follow."""
+        """Yield, in order, the records that the latest snapshot retains, the snapshot, and all later records."""
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """What was marked so before the newest snapshot, the newest first."""
+        """Yield the records before the latest snapshot that are indexed under `mark`, newest first."""
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """The marks of all requests before the newest snapshot whose ids begin with these bytes."""
+        """Yield the marks of the requests before the latest snapshot whose ids begin with `start`."""
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
-        """Everything that was signed away from a wallet, the newest first; a long walk where there is much."""
+        """Yield all `signed` records of a wallet, newest first. This is slow for a long history."""
 
     def hash_at(self, height: int) -> bytes:
-        """The hash that the chain had when it held so many records; empty when it never did."""
+        """Return the log's hash after `height` records, or empty bytes if it never had that many."""
 
 
 def request_mark(request_id: bytes) -> bytes:
-    """Everything about a request."""
+    """Return the index key of the records about a request."""
     return b"r" + request_id[:_BYTES]
 
 
 def spend_mark(spend_id: bytes) -> bytes:
-    """What was thought of a spend, no matter who asked for it."""
+    """Return the index key of the judgements of a spend, across all requests for it."""
     return b"s" + spend_id[:_BYTES]
 
 
 def coin_mark(wallet_id: bytes, txid: bytes, vout: int) -> bytes:
-    """What was signed to spend a coin."""
+    """Return the index key of the `signed` records that spend a UTXO."""
     return _mark(b"c", wallet_id, txid + vout.to_bytes(4, "big"))
 
 
 def payee_mark(wallet_id: bytes, script_pubkey: bytes) -> bytes:
-    """What was signed to pay a script."""
+    """Return the index key of the `signed` records that pay a script."""
     return _mark(b"p", wallet_id, script_pubkey)
 
 
 def invoice_mark(payment_hash: bytes) -> bytes:
-    """The swaps and lockups for a payment hash, of all wallets: one preimage opens each of them."""
+    """Return the index key of a payment hash's swaps and lockups. It spans wallets, as one preimage opens all."""
     return _mark(b"i", b"", payment_hash)
 
 
 def swaps_mark(wallet_id: bytes) -> bytes:
-    """The terms of every swap of a wallet."""
+    """Return the index key of the terms of all swaps of a wallet."""
     return _mark(b"w", wallet_id, b"")
 
 
@@ -83,11 +83,11 @@ def _mark(kind: bytes, wallet_id: bytes, about: bytes) -> bytes:
 
 
 def marks_of(record: Record) -> tuple[bytes, ...]:
-    """Under which marks a record is found; none for one that is never looked for, or makes no sense."""
+    """Return the keys under which a record is indexed. There are none if it is malformed or never looked up."""
     try:
         return tuple(_marks(read(record), record.wallet_id))
     except (ValueError, BadMessage):
-        return ()  # its reader says so, and where it stands
+        return ()  # the code that replays the record reports the error with its height
 
 
 def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:

@@ -1,4 +1,4 @@
-"""The records of a draft that is tried beside the policy (`cluster.judge.shadow`)."""
+"""Records of a shadow policy, a draft that is evaluated alongside the active policy (`cluster.judge.shadow`)."""
 
 from __future__ import annotations
 
@@ -21,24 +21,26 @@ Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 
 
 class ShadowRecord(Body, frozen=True):
-    """The owner put a draft in the shadow of the policy: its text, and the text of the profile that it extends."""
+    """The owner set a shadow policy: its text and the text of its base profile."""
 
     text: str
     base: str
 
 
 class ShadowListsRecord(ShadowRecord, frozen=True):
-    """The same of a draft that names files of payees, with their content."""
+    """A `ShadowRecord` for a draft that refers to payee files, with their content."""
 
     payees: Payees
 
 
 class ShadowEnded(Body, frozen=True):
-    """The draft in the shadow is there no more."""
+    """The shadow policy was removed."""
 
 
 class ShadowSaid(Body, frozen=True):
-    """The draft would have decided otherwise than the policy did (`said`); `note` says why it could not judge."""
+    """The shadow policy's `decision` differed from the active policy's (`said`). `note` explains a failed
+    evaluation.
+    """
 
     request_id: Bytes32
     decision: Count

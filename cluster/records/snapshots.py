@@ -1,7 +1,7 @@
-"""A snapshot: which of the records before it a start still reads.
+"""Snapshots, which list the earlier records that start-up must still replay.
 
-Most records are about requests that have ended. From a snapshot on, a machine has these no longer in memory and finds
-them again on the disk when it is asked (`cluster.records.past`). Nothing is ever removed from the chain.
+Most records belong to requests that have ended. After a snapshot these are dropped from memory and looked up on
+disk when needed (`cluster.records.past`). No record is ever removed from the log.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from cluster.records.log import Body
 from curve import tagged_hash
 
 EVERY = 4_000
-"""After how many records there is another snapshot, unless more than that still stand: then after as many."""
+"""The number of records between snapshots. If the last snapshot retained more, that number is used instead."""
 
 
 class SnapshotRecord(Body, frozen=True):
-    """The records that a start reads, and sums over those that it does not.
+    """The earlier records that start-up replays, and totals for those that it skips.
 
-    `standing` are their heights (`packed`), `digest` is over their hashes. `deeds` is what the chain counts for other
-    nodes (`cluster.peers.heads`), and `ended` how many of the requests that are put away are in which state. `booked`
-    says from when on, by the policy clock, everything signed away from a wallet is among them.
+    `standing` holds the retained heights (see `packed`), and `digest` covers their hashes. `deeds` is the
+    record count reported to peers (`cluster.peers.heads`). `ended` counts the archived requests by state.
+    `booked` gives, per wallet, the policy clock time from which every `signed` record is retained.
     """
 
     standing: bytes
@@ -32,35 +32,35 @@ class SnapshotRecord(Body, frozen=True):
 
 
 def packed(heights: Iterable[int]) -> bytes:
-    """Rising heights as the steps between them, seven bits a byte, the lowest first."""
-    made, before = bytearray(), -1
+    """Encode increasing heights as their differences, each a little-endian base-128 varint."""
+    encoded, previous = bytearray(), -1
     for height in heights:
-        step, before = height - before, height
+        step, previous = height - previous, height
         if step <= 0:
-            raise ValueError("heights rise")
+            raise ValueError("heights must be strictly increasing")
         while step > 0x7F:
-            made.append(step & 0x7F | 0x80)
+            encoded.append(step & 0x7F | 0x80)
             step >>= 7
-        made.append(step)
-    return bytes(made)
+        encoded.append(step)
+    return bytes(encoded)
 
 
 def unpacked(steps: bytes) -> Iterator[int]:
-    """The heights in `packed` bytes; ValueError where they are not made so."""
+    """Yield the heights encoded by `packed`. Raises ValueError if the encoding is malformed."""
     height, step, shift = -1, 0, 0
     for byte in steps:
         step |= (byte & 0x7F) << shift
         shift += 7
         if byte < 0x80:
             if step == 0 or shift > 63:
-                raise ValueError("heights rise")
+                raise ValueError("heights must be strictly increasing and fit in 63 bits")
             height += step
             yield height
             step = shift = 0
     if shift:
-        raise ValueError("the last height is cut short")
+        raise ValueError("the last height is truncated")
 
 
 def digest_of(hashes: Iterable[bytes]) -> bytes:
-    """What binds a snapshot to the records that stand."""
+    """Return the digest that commits a snapshot to the hashes of its retained records."""
     return tagged_hash("assent/snapshot", b"".join(hashes))

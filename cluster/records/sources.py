@@ -1,4 +1,4 @@
-"""What a node remembers of the chain of blocks, as its own source tells it."""
+"""Records of what a node learns about the blockchain from its own chain backend."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Where = Annotated[str, Meta(max_length=500)]
 
 
 class ChainSeen(Body, frozen=True):
-    """The newest block that the node's source knew, now and then; `fault` is why its word did not count, if so."""
+    """A periodic record of the backend's chain tip. `fault` is the reason why the backend was distrusted, if it was."""
 
     where: Where
     height: Count
@@ -23,9 +23,9 @@ class ChainSeen(Body, frozen=True):
 
 
 class ChainFactsRecord(Body, frozen=True):
-    """By which facts of the chain a request was judged, and who told them.
+    """The blockchain data with which a request was judged, and the backend that supplied it.
 
-    `coins` has the height and time of the block of each coin that it spends, in order; None where none was known.
+    `coins` has the block height and time of each input's UTXO, in order, or None where it was unknown.
     """
 
     request_id: Bytes32
@@ -37,9 +37,9 @@ class ChainFactsRecord(Body, frozen=True):
 
 
 class SpentUnheard(Body, frozen=True):
-    """Coins were spent by no payment that this node heard of: it counts against the budgets from here on.
+    """A transaction spent the wallet's UTXOs without any request to this node. It counts against the budgets.
 
-    `height` is that of the chain when it was counted.
+    `height` is the chain height at which it was counted.
     """
 
     txid: Bytes32

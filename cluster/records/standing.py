@@ -1,4 +1,4 @@
-"""Makes a snapshot: it chooses the records that a start still has to read."""
+"""Creation of snapshots: selects the records that start-up must still replay."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from cluster.records.past import Placed
 from cluster.records.snapshots import SnapshotRecord, digest_of, packed
 
 NONE_ENDED: Mapping[str, int] = {}
-"""For a machine that counts no requests."""
+"""The default for a machine that does not count ended requests."""
 
 NOTHING_BOOKED: Mapping[bytes, int] = {}
-"""For a machine that keeps no books."""
+"""The default for a machine without budgets."""
 
 Needs = Callable[[Body, bytes], bool]
-"""Whether a machine needs a record about a wallet, beyond the addresses that it says are used."""
+"""Takes a record's body and wallet id, and returns True if it is needed for more than its address indexes."""
 
 
 def snapshot_of(
@@ -29,9 +29,9 @@ def snapshot_of(
     ended: Mapping[str, int] = NONE_ENDED,
     booked: Mapping[bytes, int] = NOTHING_BOOKED,
 ) -> SnapshotRecord:
-    """The snapshot that follows a head, where `placed` is what a start reads now.
+    """Return the snapshot to append at `head`, given the records that start-up currently replays.
 
-    ValueError where they do not end at that head: then records would be lost.
+    Raises ValueError if those records do not end at `head`, since records would then be lost.
     """
     hashes: dict[int, bytes] = {}
     last = Head()
@@ -44,19 +44,20 @@ def snapshot_of(
 
     heights = standing(passing(), needs)
     if not hashes or last != head:
-        raise ValueError("a snapshot follows the last record of a chain")
+        raise ValueError("a snapshot must follow the last record of the log")
     digest = digest_of(hashes[height] for height in heights)
     counts, since = tuple(sorted(ended.items())), tuple(sorted(booked.items()))
     return SnapshotRecord(at_ms, packed(heights), digest, deeds, counts, since)
 
 
 def standing(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
-    """The heights of those that stand, out of records in order, each with its height.
+    """Return the heights to retain, given (height, record) pairs in order.
 
-    Which addresses were used when a request came decides what of it is the wallet's own. So of the records that say
-    it, the newest before each request that stands does too, and the newest of all.
+    Which outputs of a request belong to the wallet depends on the addresses used when it arrived. So the
+    records that last raised the address indexes are retained too, both before each retained request and
+    overall.
     """
-    found: set[int] = set()
+    retained: set[int] = set()
     used: dict[bytes, _Used] = {}
     for height, record in placed:
         entry = read(record)
@@ -70,14 +71,14 @@ def standing(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
             case _:
                 pass
         if needs(entry, record.wallet_id):
-            found.add(height)
+            retained.add(height)
             if isinstance(entry, RequestRecord) and record.wallet_id in used:
-                found |= used[record.wallet_id].heights
-    return sorted(found.union(*(one.heights for one in used.values())))
+                retained |= used[record.wallet_id].heights
+    return sorted(retained.union(*(indexes.heights for indexes in used.values())))
 
 
 class _Used:
-    """Which records raised the indexes of a wallet to where they are."""
+    """The heights of the records that last raised each of a wallet's address indexes."""
 
     def __init__(self) -> None:
         self._next = [0, 0, 0]

@@ -1,4 +1,4 @@
-"""What a node remembers of swaps: how their coins come back, and which invoices were signed for."""
+"""Records of swaps at a node: the terms needed for refunds, and the invoices that it has signed for."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ class SwapRecord(Body, frozen=True):
 
 
 class SwapLocked(Body, frozen=True):
-    """A spend of these coins that locks money for an invoice until block `timeout` may be signed.
+    """This node signed a spend of `outpoints` that locks funds for an invoice until block `timeout`.
 
-    `ended` are the payment hashes of the wallet's swaps that are not open any more.
+    `ended` has the payment hashes of the wallet's swaps that are no longer open.
     """
 
     payment_hash: Bytes32
