@@ -1,1 +1,1 @@
-"""The policy in force at one node, and everything that a judgement by it rests on."""
+"""Policy evaluation at a node: the active profiles, and the budgets, clock, grants and freezes that they depend on."""

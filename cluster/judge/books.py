@@ -1,7 +1,7 @@
-"""The books of a node's wallets, each as far back as its policy looks.
+"""The spending history of a node's wallets, loaded as far back as each policy's budget windows reach.
 
-Everything that a total rests on is read at a start: a snapshot lets those bookings stand. Where a new policy looks
-further back than that, the whole chain is read once.
+Snapshots retain every booking that a budget total depends on, so start-up replays them. If a new policy looks
+further back, the older bookings are read from the record log once.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from policy.budget.bookings import Booking
 from taproot import OutPoint
 
 INTENT_MS = 31 * 86_400_000
-"""So long every start knows what an intent was used for; after that the one coin that it names tells."""
+"""How long snapshots retain a booking that used an intent. After that, it is found through the intent's outpoint."""
 
 Stands = Callable[[Booking], bool]
-"""Whether a booking stands."""
+"""Returns True if a snapshot must retain the booking."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
-    """A book that holds everything since then; its hours lie so far behind the policy's time."""
+class _CachedBook:
+    """A book that is complete from `since_ms`. Its times are `ahead_ms` behind the policy clock."""
 
     book: Book
     since_ms: int
@@ -38,64 +38,66 @@ class _Held:
 
 
 class Books:
-    """What was signed away from each wallet of one node."""
+    """The spends that count against the budgets of each of a node's wallets."""
 
     def __init__(self, chain: RecordLog) -> None:
-        self._chain = chain
+        self._log = chain
         self._bookings: dict[bytes, dict[bytes, Booking]] = {}
-        self._unheard: dict[bytes, dict[bytes, Booking]] = {}
+        self._unrequested: dict[bytes, dict[bytes, Booking]] = {}
         self._since_ms: dict[bytes, int] = {}
-        self._held: dict[bytes, _Held] = {}
-        self._stands: dict[bytes, Stands] = {}
+        self._cached: dict[bytes, _CachedBook] = {}
+        self._retains: dict[bytes, Stands] = {}
         self._moves: list[SpendsMoved] = []
 
-    def add(self, kept: SignedRecord, wallet_id: bytes) -> None:
-        """Count what may now be signed; the same spend counts once, whatever it is asked under."""
-        booking = self._booking(kept)
+    def add(self, record: SignedRecord, wallet_id: bytes) -> None:
+        """Book a signed spend. Each spend counts once, however many requests there are for it."""
+        booking = self._booking(record)
         self._bookings.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
-        held = self._held.get(wallet_id)
-        if held is not None:
-            book = held.book.with_booking(_by_the_hour(booking, held.ahead_ms))
-            self._held[wallet_id] = replace(held, book=book)
+        cached = self._cached.get(wallet_id)
+        if cached is not None:
+            book = cached.book.with_booking(_in_wall_time(booking, cached.ahead_ms))
+            self._cached[wallet_id] = replace(cached, book=book)
 
-    def add_unheard(self, kept: SpentUnheard, wallet_id: bytes) -> None:
-        """Count what others spent and this node never heard of; it is never put away."""
-        booking = self._booking(kept)
-        self._unheard.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
-        self._held.pop(wallet_id, None)
+    def add_unheard(self, record: SpentUnheard, wallet_id: bytes) -> None:
+        """Book a spend that was made without a request to this node. It is never archived."""
+        booking = self._booking(record)
+        self._unrequested.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
+        self._cached.pop(wallet_id, None)
 
     def move(self, moved: SpendsMoved) -> None:
-        """Count what was signed in doubt later, as the newest record says."""
+        """Move the spends that were signed under an untrusted clock to a later time, as the record specifies."""
         self._moves.append(moved)
-        self._held.clear()
-        for bookings in (*self._bookings.values(), *self._unheard.values()):
+        self._cached.clear()
+        for bookings in (*self._bookings.values(), *self._unrequested.values()):
             bookings.update({spend_id: _moved(booking, moved) for spend_id, booking in bookings.items()})
-        # What was put away moves too, and may lie beyond the time since when everything is held.
+        # Archived bookings move too, and may now lie after the time from which all bookings are in memory.
         for wallet_id, since_ms in self._since_ms.items():
             if moved.by_ms and moved.since_ms <= since_ms <= moved.until_ms:
                 self._since_ms[wallet_id] = since_ms + moved.by_ms
 
-    def _booking(self, kept: Body) -> Booking:
-        """What a record counts, and when."""
-        return reduce(_moved, self._moves, _booking(kept))
+    def _booking(self, record: Body) -> Booking:
+        """Return a record's booking, with all later time adjustments applied."""
+        return reduce(_moved, self._moves, _booking(record))
 
     def of(self, wallet_id: bytes, since_ms: int, ahead_ms: int = 0) -> Book:
-        """The book of a wallet, for windows that begin at this time or later; the hour is `ahead_ms` behind it."""
-        held = self._held.get(wallet_id)
-        if held is None or since_ms < held.since_ms or ahead_ms != held.ahead_ms:
+        """Return a wallet's book, complete from `since_ms`. Times in it are `ahead_ms` behind the policy clock."""
+        cached = self._cached.get(wallet_id)
+        if cached is None or since_ms < cached.since_ms or ahead_ms != cached.ahead_ms:
             bookings: Mapping[bytes, Booking] = self._bookings.get(wallet_id, {})
             if max(since_ms, 0) < self._since_ms.get(wallet_id, 0):
-                bookings = {**bookings, **dict(self._read(wallet_id, since_ms))}
-            bookings = {**bookings, **self._unheard.get(wallet_id, {})}
+                bookings = {**bookings, **dict(self._read_since(wallet_id, since_ms))}
+            bookings = {**bookings, **self._unrequested.get(wallet_id, {})}
             in_order = sorted(bookings.values(), key=lambda booking: booking.at_ms)
-            by_the_hour = (_by_the_hour(booking, ahead_ms) for booking in in_order)
-            book = Book.of(by_the_hour, older=_Older(self._chain, wallet_id))
-            held = self._held[wallet_id] = _Held(book, since_ms, ahead_ms)
-        return held.book
+            in_wall_time = (_in_wall_time(booking, ahead_ms) for booking in in_order)
+            book = Book.of(in_wall_time, older=_Older(self._log, wallet_id))
+            cached = self._cached[wallet_id] = _CachedBook(book, since_ms, ahead_ms)
+        return cached.book
 
-    def _read(self, wallet_id: bytes, since_ms: int) -> Iterator[tuple[bytes, Booking]]:
-        """Everything since then, out of the whole chain; of one spend the first booking comes last, and stays."""
-        for record in self._chain.signed(wallet_id):
+    def _read_since(self, wallet_id: bytes, since_ms: int) -> Iterator[tuple[bytes, Booking]]:
+        """Yield the bookings since `since_ms` from the log, newest first, so that a spend's first booking wins
+        in a dict.
+        """
+        for record in self._log.signed(wallet_id):
             booking = self._booking(read(record))
             if booking.at_ms < since_ms:
                 return
@@ -106,9 +108,11 @@ class Books:
     def choose(
         self, looks_back_to: Callable[[bytes], int], grants: frozenset[bytes], now_ms: int
     ) -> dict[bytes, int]:
-        """Find what the next snapshot lets stand; since when that is everything, for each wallet.
+        """Select the bookings that the next snapshot retains, and return the time from which each wallet's are
+        complete.
 
-        All that the policy's windows can see, all under these grants or a late intent, and the newest.
+        Retained are those in the policy's windows, those under one of `grants` or a recent intent, and the
+        newest.
         """
         since = {
             wallet_id: max(self._since_ms.get(wallet_id, 0), looks_back_to(wallet_id))
@@ -123,30 +127,30 @@ class Books:
                 or (bool(booking.intent) and booking.at_ms >= now_ms - INTENT_MS)
             )
 
-        self._stands = {wallet_id: stands(wallet_id) for wallet_id in self._bookings}
+        self._retains = {wallet_id: stands(wallet_id) for wallet_id in self._bookings}
         return since
 
-    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
-        """Whether a start must read a booking."""
-        return wallet_id in self._stands and self._stands[wallet_id](self._booking(kept))
+    def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
+        """Return True if start-up must replay this booking."""
+        return wallet_id in self._retains and self._retains[wallet_id](self._booking(record))
 
     def put_away(self, since: Iterable[tuple[bytes, int]]) -> None:
-        """Keep what stands; when records are read again, nothing else is among them."""
+        """Drop the bookings that the snapshot does not retain. During replay, only retained ones have been read."""
         self._since_ms.update(since)
-        for wallet_id, stands in self._stands.items():
-            kept = {i: booking for i, booking in self._bookings[wallet_id].items() if stands(booking)}
-            self._bookings[wallet_id] = kept
-            held = self._held.get(wallet_id)
-            if held is not None and held.book.size > 2 * len(kept):
-                del self._held[wallet_id]
-        self._stands = {}
+        for wallet_id, retains in self._retains.items():
+            retained = {i: booking for i, booking in self._bookings[wallet_id].items() if retains(booking)}
+            self._bookings[wallet_id] = retained
+            cached = self._cached.get(wallet_id)
+            if cached is not None and cached.book.size > 2 * len(retained):
+                del self._cached[wallet_id]
+        self._retains = {}
 
 
 class _Older:
-    """Finds the old bookings of a wallet in its chain (`policy.budget.older.Older`)."""
+    """Looks up a wallet's old bookings in the record log (implements `policy.budget.older.Older`)."""
 
     def __init__(self, chain: RecordLog, wallet_id: bytes) -> None:
-        self._chain = chain
+        self._log = chain
         self._wallet_id = wallet_id
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:
@@ -156,7 +160,7 @@ class _Older:
         return self._find(payee_mark(self._wallet_id, script_pubkey))
 
     def _find(self, mark: bytes) -> Iterator[Booking]:
-        return (_booking(read(record)) for record in self._chain.find(mark))
+        return (_booking(read(record)) for record in self._log.find(mark))
 
 
 def _moved(booking: Booking, moved: SpendsMoved) -> Booking:
@@ -165,33 +169,33 @@ def _moved(booking: Booking, moved: SpendsMoved) -> Booking:
     return booking
 
 
-def _by_the_hour(booking: Booking, ahead_ms: int) -> Booking:
+def _in_wall_time(booking: Booking, ahead_ms: int) -> Booking:
     return structs.replace(booking, at_ms=booking.at_ms - ahead_ms) if ahead_ms else booking
 
 
-def _booking(kept: Body) -> Booking:
-    if isinstance(kept, SpentUnheard):
-        coins = tuple(OutPoint(txid, vout) for txid, vout in kept.outpoints)
+def _booking(record: Body) -> Booking:
+    if isinstance(record, SpentUnheard):
+        coins = tuple(OutPoint(txid, vout) for txid, vout in record.outpoints)
         return Booking(
-            kept.txid,
-            kept.budget_ms,
-            kept.leaving_sats,
+            record.txid,
+            record.budget_ms,
+            record.leaving_sats,
             coins,
-            kept.fee_sats,
-            kept.payments,
-            height=kept.height,
+            record.fee_sats,
+            record.payments,
+            height=record.height,
             by_others=True,
         )
-    assert isinstance(kept, SignedRecord)  # nothing else has these marks
+    assert isinstance(record, SignedRecord)  # only signed records have these marks
     return Booking(
-        kept.spend_id,
-        kept.budget_ms,
-        kept.leaving_sats,
-        tuple(OutPoint(txid, vout) for txid, vout in kept.outpoints),
-        kept.fee_sats,
-        kept.payments,
-        kept.initiator,
-        kept.height,
-        kept.grant,
-        kept.intent,
+        record.spend_id,
+        record.budget_ms,
+        record.leaving_sats,
+        tuple(OutPoint(txid, vout) for txid, vout in record.outpoints),
+        record.fee_sats,
+        record.payments,
+        record.initiator,
+        record.height,
+        record.grant,
+        record.intent,
     )

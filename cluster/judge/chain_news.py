@@ -1,4 +1,4 @@
-"""What a node's own source says of the chain of blocks, and what of it a judgement rests on."""
+"""Reports from a node's own chain backend, and the blockchain facts that the policy derives from them."""
 
 from __future__ import annotations
 
@@ -9,15 +9,16 @@ from policy.budget.book import Book
 from policy.judging.facts import ChainFacts, CoinFacts
 from taproot import OutPoint, Spend
 
-_FORGOTTEN_MS = 14 * 86_400_000
-"""After so long nodes forget a transaction that no block has taken."""
+_MEMPOOL_EXPIRY_MS = 14 * 86_400_000
+"""How long Bitcoin nodes keep an unconfirmed transaction in their mempool."""
 
 
 @dataclass(frozen=True, slots=True)
 class Spent:
-    """A transaction in a block that spends coins of a wallet: what left with it, and whom it paid.
+    """A confirmed transaction that spends a wallet's UTXOs, with its outgoing amount, fee and payments.
 
-    `unsigned_tx` is its form without signatures, `coins` are the amount and the script of each coin it spends.
+    `unsigned_tx` is the transaction without signatures. `coins` has the outpoint, amount and script of each
+    input.
     """
 
     txid: bytes
@@ -30,7 +31,7 @@ class Spent:
 
 @dataclass(frozen=True, slots=True)
 class WalletOnChain:
-    """What a wallet holds, the coins that nothing in a block has spent, and the newest spends."""
+    """A wallet's balance, its UTXOs that no confirmed transaction has spent, and its latest spends."""
 
     balance_sats: int = 0
     coins: Mapping[OutPoint, CoinFacts] = field(default_factory=dict)
@@ -39,7 +40,10 @@ class WalletOnChain:
 
 @dataclass(frozen=True, slots=True)
 class ChainNews:
-    """The newest word of a source. `tip_hash` is as it is shown; `fault` says why nothing of it counts."""
+    """One report from the chain backend at `where`.
+
+    `tip_hash` is in display byte order. If `fault` is set, it is the reason why the report must not be used.
+    """
 
     where: str
     height: int = 0
@@ -52,32 +56,34 @@ class ChainNews:
 def facts_for(
     news: ChainNews, wallet_id: bytes, spend: Spend, spend_id: bytes, book: Book
 ) -> ChainFacts | None:
-    """The facts for one spend; None where the source knows nothing of the wallet."""
-    known = news.wallets.get(wallet_id)
-    if known is None:
+    """Return the blockchain facts for one spend, or None if the backend has no data on the wallet."""
+    wallet = news.wallets.get(wallet_id)
+    if wallet is None:
         return None
-    mine = [coin.outpoint for coin in spend.inputs]
+    outpoints = [coin.outpoint for coin in spend.inputs]
     return ChainFacts(
         news.height,
         news.tip_ms,
-        max(0, known.balance_sats - _on_their_way(news, known, book, spend_id, set(mine))),
-        {point: known.coins[point] for point in mine if point in known.coins},
+        max(0, wallet.balance_sats - _unconfirmed_sats(news, wallet, book, spend_id, set(outpoints))),
+        {point: wallet.coins[point] for point in outpoints if point in wallet.coins},
         news.where,
     )
 
 
-def _on_their_way(
-    news: ChainNews, known: WalletOnChain, book: Book, spend_id: bytes, mine: set[OutPoint]
+def _unconfirmed_sats(
+    news: ChainNews, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
 ) -> int:
-    """What this node signed away and no block has yet; of spends that share a coin the largest, as one is mined."""
+    """Return the total that this node has signed but is still unconfirmed. Of conflicting spends, the largest
+    counts.
+    """
     newest = [
-        one
-        for one in book.newest(news.tip_ms - _FORGOTTEN_MS)
-        if one.spend_id != spend_id and not known.coins.keys().isdisjoint(one.outpoints)
+        pending
+        for pending in book.newest(news.tip_ms - _MEMPOOL_EXPIRY_MS)
+        if pending.spend_id != spend_id and not wallet.coins.keys().isdisjoint(pending.outpoints)
     ]
-    waiting, gone = 0, set(mine)
-    for one in sorted(newest, key=lambda booking: -booking.leaving_sats):
-        if gone.isdisjoint(one.outpoints):
-            waiting += one.leaving_sats
-            gone.update(one.outpoints)
-    return waiting
+    total_sats, spent = 0, set(outpoints)
+    for pending in sorted(newest, key=lambda booking: -booking.leaving_sats):
+        if spent.isdisjoint(pending.outpoints):
+            total_sats += pending.leaving_sats
+            spent.update(pending.outpoints)
+    return total_sats

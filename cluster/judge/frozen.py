@@ -1,7 +1,7 @@
-"""Why a wallet is frozen at a node: its owner or a rule froze it, or other nodes and people did, each for a while.
+"""The freezes at a node: open-ended ones by its owner or a rule, and timed ones by other nodes and approvers.
 
-All of it comes from records, and all times are the policy clock's, so neither a restart nor a wall clock that is set
-forwards ends a freeze early.
+All state comes from records and is timed by the policy clock, so neither a restart nor advancing the wall clock
+ends a freeze early.
 """
 
 from __future__ import annotations
@@ -15,14 +15,15 @@ from cluster.roster.roster import Roster
 from policy.profile.wording import remaining
 
 ONCE_IN_MS = 30 * 86_400_000
-"""A party that froze a wallet may do so again after this long."""
+"""How long an issuer must wait before it may freeze the same wallet again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """One freeze by another: its id, who issued it (identity key), and from when until when, by the policy clock.
+    """A freeze by another party: its id, the issuer's identity key, and its start and end on the policy clock.
 
-    `sure` says that these times are not the owner's word alone: only then does time that peers vouch for count.
+    `sure` is True if these times do not rest on the owner's clock confirmation alone. Only then does a clock
+    advance confirmed by peers count towards the freeze.
     """
 
     freeze_id: bytes
@@ -32,7 +33,7 @@ class Hold:
     sure: bool
 
     def left_ms(self, policy_ms: int) -> int:
-        """How long it still holds."""
+        """Return the time left until the freeze ends."""
         return max(0, self.until_ms - policy_ms)
 
 
@@ -46,7 +47,7 @@ class Holds:
         self._by_others: dict[bytes, dict[tuple[bytes, bytes], Hold]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case FrozenRecord(why=why):
                 self._own[wallet_id] = why
@@ -58,41 +59,41 @@ class Holds:
                 self._by_others.setdefault(wallet_id, {})[entry.issuer, entry.freeze_id] = hold
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)
             case FreezeDelayed() | FreezeMoved():
-                name = entry.issuer, entry.freeze_id
+                key = entry.issuer, entry.freeze_id
                 sure = entry.sure if isinstance(entry, FreezeMoved) else True
-                old = self._by_others[wallet_id][name]
+                old = self._by_others[wallet_id][key]
                 moved = replace(old, heard_ms=entry.heard_ms, until_ms=entry.until_ms, sure=sure)
-                self._by_others[wallet_id][name] = moved
+                self._by_others[wallet_id][key] = moved
             case _:
                 pass
 
     def own(self, wallet_id: bytes) -> str:
-        """Why this node's owner, or a rule, froze a wallet; "" where neither did."""
+        """Return why this node's owner or a rule froze the wallet, or "" if neither did."""
         return self._own.get(wallet_id, "")
 
     def count(self, wallet_id: bytes) -> int:
-        """How often a wallet was frozen so far, by whomever."""
+        """Return how often the wallet has been frozen, by anyone."""
         return len(self._frozen_ms.get(wallet_id, []))
 
     def count_at(self, wallet_id: bytes, wall_ms: int) -> int:
-        """How often it had been frozen when somebody said something at this time, which may be heard much later."""
+        """Return how often the wallet had been frozen before `wall_ms`, such as when a late reply was signed."""
         return sum(at_ms < wall_ms for at_ms in self._frozen_ms.get(wallet_id, []))
 
     def of(self, wallet_id: bytes) -> tuple[Hold, ...]:
-        """Every freeze by others that was ever heard of, the newest last."""
+        """Return every freeze of the wallet ever received from others, oldest first."""
         return tuple(self._by_others.get(wallet_id, {}).values())
 
     def find(self, wallet_id: bytes, issuer: bytes, freeze_id: bytes) -> Hold | None:
-        """This issuer's freeze of this id, if it was heard of; another's of the same id is another freeze."""
+        """Return this issuer's freeze with this id, or None. Freeze ids are unique only per issuer."""
         return self._by_others.get(wallet_id, {}).get((issuer, freeze_id))
 
     def last_by(self, wallet_id: bytes, issuer: bytes) -> Hold | None:
-        """The newest freeze of a wallet by this issuer."""
+        """Return this issuer's latest freeze of the wallet, or None."""
         mine = [hold for hold in self.of(wallet_id) if hold.issuer == issuer]
         return max(mine, key=lambda hold: hold.heard_ms, default=None)
 
     def lasting(self, policy_ms: int) -> tuple[tuple[bytes, Hold], ...]:
-        """Every freeze whose issuer may not freeze again yet, with its wallet's id: all that a clock could shorten."""
+        """Return (wallet id, freeze) for each freeze that is active or still bars its issuer from freezing again."""
         return tuple(
             (wallet_id, hold)
             for wallet_id, holds in self._by_others.items()
@@ -101,15 +102,18 @@ class Holds:
         )
 
     def why(self, wallet_id: bytes, policy_ms: int | None) -> str:
-        """Why a wallet is frozen at this moment (None: nobody knows which), in words; "" where it is not."""
+        """Return the reasons why the wallet is frozen at `policy_ms`, or "" if it is not.
+
+        If the time is unknown (None), every freeze counts as active.
+        """
         parts = [self.own(wallet_id)]
         parts += [
-            self._words(hold, policy_ms)
+            self._describe(hold, policy_ms)
             for hold in self.of(wallet_id)
             if policy_ms is None or hold.until_ms > policy_ms
         ]
         return "; ".join(part for part in parts if part)
 
-    def _words(self, hold: Hold, policy_ms: int | None) -> str:
+    def _describe(self, hold: Hold, policy_ms: int | None) -> str:
         left = "" if policy_ms is None else f" for {remaining(hold.left_ms(policy_ms))} more"
         return f"{self._roster.name_of(hold.issuer)} froze it{left}"

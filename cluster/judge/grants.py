@@ -1,7 +1,9 @@
-"""Grants at a node: its owner signs one, the record keeps the exact bytes, and every start checks the signature again.
+"""Grants at a node. The owner signs each one, its exact bytes are stored, and every start verifies the
+signature.
 
-Making one needs the owner's passphrase, which opens the seed that holds the identity key. Ending one is tightening:
-it needs no proof and holds at once. How much of a grant is used stands in the book (`policy.judging.granting`).
+Creating a grant needs the owner's passphrase, which decrypts the seed of the identity key. Revoking one only
+makes the policy stricter, so it needs no signature and applies at once. The amount used is tracked in the book
+(`policy.judging.granting`).
 """
 
 from __future__ import annotations
@@ -24,20 +26,20 @@ from policy.judging.grants import Grant
 __all__ = ["GRANT_DOMAIN", "MAX_AHEAD_MS", "MAX_LIVE", "GrantBody", "Grants", "sign_grant"]
 
 GRANT_DOMAIN = b"assent/grant/v1\x00"
-"""Stands before a grant's bytes under its signature, so that it can be taken for nothing else."""
+"""The prefix of the signed bytes, which keeps a grant's signature from being valid for any other purpose."""
 
 MAX_LIVE = 1_000
-"""The most grants a node keeps that have neither run out nor been ended."""
+"""The most grants that may be neither expired nor revoked."""
 
 MAX_AHEAD_MS = 3 * 366 * 86_400_000
-"""How far ahead a grant's date may lie: three years."""
+"""The longest time until a grant's expiry: three years."""
 
 MAX_AGE_MS = 10 * 60_000
-"""How far the time of making may lie from the clock of the node that takes it: both are one machine's."""
+"""The largest allowed difference between a grant's creation time and the node's clock, which are on one machine."""
 
 
 class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What an owner signs: up to so much of a wallet to a script, until then, in so many spends at most."""
+    """The signed content of a grant: up to `sum_sats` to `script` before `until_ms`, in at most `payments` spends."""
 
     wallet_id: Bytes32
     script: Annotated[bytes, Meta(min_length=1, max_length=10_000)]
@@ -51,96 +53,98 @@ class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """A grant in force: of which wallet, and what it says."""
+    """A grant that has not been revoked, with the id of its wallet."""
 
     wallet_id: bytes
     grant: Grant
 
 
 def sign_grant(body: GrantBody, sign: Callable[[bytes], bytes]) -> tuple[bytes, bytes]:
-    """The exact bytes of a grant, and the signature of the node's identity key."""
-    exact = encode(body)
-    return exact, sign(GRANT_DOMAIN + exact)
+    """Return the encoded grant and its signature. `sign` must use the node's identity key."""
+    encoded = encode(body)
+    return encoded, sign(GRANT_DOMAIN + encoded)
 
 
 class Grants:
-    """The grants that a node goes by, in the order in which they were made."""
+    """A node's grants, in order of creation."""
 
     def __init__(self, owner: bytes) -> None:
-        """`owner` is the node's identity key (32 bytes): only what it signed counts."""
+        """Accept only grants signed by `owner`, the node's identity key (32 bytes)."""
         self._owner = owner
-        self._kept: dict[bytes, Kept] = {}
-        self._known: set[bytes] = set()
+        self._active: dict[bytes, Kept] = {}
+        self._seen_ids: set[bytes] = set()
 
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
-        """Those of a wallet that were not ended, whether they have run out or not."""
-        return tuple(kept.grant for kept in self._kept.values() if kept.wallet_id == wallet_id)
+        """Return the wallet's grants that have not been revoked, including expired ones."""
+        return tuple(active.grant for active in self._active.values() if active.wallet_id == wallet_id)
 
     def find(self, grant_id: bytes) -> Kept:
-        """The grant of this id; ValueError when there is none in force."""
-        kept = self._kept.get(grant_id)
-        if kept is None:
+        """Return the grant with this id. Raises ValueError if it is unknown or revoked."""
+        active = self._active.get(grant_id)
+        if active is None:
             raise ValueError(
-                "this grant was ended before"
-                if grant_id in self._known
-                else "no grant of that id is known here"
+                "this grant has already been revoked"
+                if grant_id in self._seen_ids
+                else "this node has no grant with that id"
             )
-        return kept
+        return active
 
     @property
     def all(self) -> tuple[Kept, ...]:
-        """Every grant that was not ended."""
-        return tuple(self._kept.values())
+        """Every grant that has not been revoked."""
+        return tuple(self._active.values())
 
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Take a record into account; ValueError for a grant that this node's owner did not sign, or not like this."""
+        """Apply one record. Raises ValueError if its grant has an invalid signature, the wrong wallet or a used id."""
         match entry:
             case GrantRecord(grant=exact, signature=signature):
-                kept = self._read(exact, signature)
-                if kept.wallet_id != wallet_id or kept.grant.id in self._known:
-                    raise ValueError("the grant is another wallet's, or stands here twice")
-                self._kept[kept.grant.id] = kept
-                self._known.add(kept.grant.id)
+                active = self._verify(exact, signature)
+                if active.wallet_id != wallet_id or active.grant.id in self._seen_ids:
+                    raise ValueError("the grant belongs to another wallet or is a duplicate")
+                self._active[active.grant.id] = active
+                self._seen_ids.add(active.grant.id)
             case GrantRevoked(grant_id=grant_id):
                 if self.find(grant_id).wallet_id != wallet_id:
-                    raise ValueError("the grant that ends is another wallet's")
-                del self._kept[grant_id]
+                    raise ValueError("the revoked grant belongs to another wallet")
+                del self._active[grant_id]
             case _:
                 pass
 
     def check_new(
-        self, exact: bytes, signature: bytes, roles: Callable[[bytes], tuple[str, ...]], now_ms: int
+        self, encoded: bytes, signature: bytes, roles: Callable[[bytes], tuple[str, ...]], now_ms: int
     ) -> Kept:
-        """A grant that may be taken now; ValueError, with one sentence, for any other.
+        """Verify and return a new grant. Raises ValueError if it cannot be accepted now.
 
-        `roles` gives the roles of a wallet's nodes, none where there is no such wallet here.
+        `roles` returns the roles of a wallet's nodes, or nothing for an unknown wallet.
         """
-        kept = self._read(exact, signature)
-        grant, members = kept.grant, roles(kept.wallet_id)
-        if grant.id in self._known:
-            raise ValueError("this grant is known here already")
+        active = self._verify(encoded, signature)
+        grant, members = active.grant, roles(active.wallet_id)
+        if grant.id in self._seen_ids:
+            raise ValueError("this node already has this grant")
         if not members:
-            raise ValueError("no such wallet exists here")
+            raise ValueError("this node has no such wallet")
         if grant.must_sign and members.count(grant.must_sign) != 1:
-            raise ValueError(f"not one node alone has the role {grant.must_sign} that must sign")
+            raise ValueError(
+                f"exactly one node must have the role {grant.must_sign} for a grant to require its signature"
+            )
         if not now_ms < grant.until_ms <= now_ms + MAX_AHEAD_MS:
-            raise ValueError("its date is over already, or more than three years ahead")
+            raise ValueError("the grant's expiry must be in the future and at most three years ahead")
         if abs(grant.made_at_ms - now_ms) > MAX_AGE_MS:
-            raise ValueError("it was not made just now; compare the clocks")
-        if sum(other.grant.until_ms > now_ms for other in self._kept.values()) >= MAX_LIVE:
-            raise ValueError(f"there are {MAX_LIVE} grants in force already; end one first")
-        return kept
+            raise ValueError("the grant's creation time is too far from this node's time; check the clock")
+        if sum(other.grant.until_ms > now_ms for other in self._active.values()) >= MAX_LIVE:
+            raise ValueError(f"this node has reached its limit of {MAX_LIVE} active grants; revoke one first")
+        return active
 
-    def _read(self, exact: bytes, signature: bytes) -> Kept:
+    def _verify(self, encoded: bytes, signature: bytes) -> Kept:
         try:
-            VerifyKey(self._owner).verify(GRANT_DOMAIN + exact, signature)
+            VerifyKey(self._owner).verify(GRANT_DOMAIN + encoded, signature)
         except (BadSignatureError, ValueError):
             raise ValueError("the grant is not signed by this node's owner") from None
-        body = decode(exact, GrantBody)
+        body = decode(encoded, GrantBody)
         grant = Grant(
-            id=tagged_hash("assent/grant", exact),
+            id=tagged_hash("assent/grant", encoded),
             script=body.script,
             sum_sats=body.sum_sats,
             until_ms=body.until_ms,

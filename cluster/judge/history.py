@@ -1,6 +1,6 @@
-"""A node's past requests as events that a draft can be tried on, from its own records.
+"""A node's past requests as events, for replaying against a draft policy.
 
-Nothing is remembered or booked here: the records are read again, in their order, by a judge that nobody else knows.
+Nothing is stored or booked. The records are replayed in order through a separate judge.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ __all__ = ["history_of"]
 
 @dataclass(frozen=True, slots=True)
 class _Request:
-    """One request as it came: its letter, when, and whether the wallet was frozen then."""
+    """A past request: its message, its arrival time, and why the wallet was frozen then ("" if it was not)."""
 
     letter: Message
     at_ms: int
@@ -46,12 +46,13 @@ class _Request:
 def history_of(
     records: Iterable[Record], wallet: Wallet, judge: PolicyJudge, newest: int | None = None
 ) -> tuple[Event, ...]:
-    """The requests of one wallet that were judged, oldest first; only the `newest` so many, or all.
+    """Return a wallet's judged requests, oldest first. `newest` limits them to that many of the latest
+    requests.
 
-    `judge` is a fresh one. ValueError when a record makes no sense.
+    `judge` must be a fresh instance. Raises ValueError if a record is invalid.
     """
     requests: deque[_Request] = deque(maxlen=newest)
-    said: dict[bytes, Outcome] = {}
+    outcomes: dict[bytes, Outcome] = {}
     signed: set[bytes] = set()
     for height, record in enumerate(records):
         with sense_made_of(record, height):
@@ -64,23 +65,26 @@ def history_of(
                     message = open_inner(request, Kind.REQUEST)
                     requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
                 case JudgedRecord(request_id=request_id, decision=decision):
-                    said.setdefault(request_id, Outcome(decision))
+                    outcomes.setdefault(request_id, Outcome(decision))
                 case SignedRecord(request_id=request_id):
                     signed.add(request_id)
                 case _:
                     pass
     events: list[Event] = []
-    for one in requests:
-        if (request_id := one.letter.header.request_id) in said:
-            with suppress(BadRequest):  # an earlier release read it, and no policy of today would see it
-                events.append(_event(one, wallet, judge, said[request_id], signed=request_id in signed))
+    for past in requests:
+        if (request_id := past.letter.header.request_id) in outcomes:
+            # accepted by an earlier release, but now rejected before any policy sees it
+            with suppress(BadRequest):
+                events.append(_event(past, wallet, judge, outcomes[request_id], signed=request_id in signed))
     return tuple(events)
 
 
-def _event(one: _Request, wallet: Wallet, judge: PolicyJudge, said: Outcome, *, signed: bool) -> Event:
-    subject = understand(wallet, one.letter)
-    # A wallet that is frozen now was not always; what it was then counts.
-    was = FrozenRecord(one.at_ms, one.frozen) if one.frozen else ThawedRecord(one.at_ms)
-    judge.apply(was, wallet.wallet_id)
-    facts = judge.facts(subject, NOTHING_SAID, Now(one.at_ms, one.at_ms))
-    return Event(subject.request_id.hex(), one.at_ms, facts, said, signed)
+def _event(request: _Request, wallet: Wallet, judge: PolicyJudge, outcome: Outcome, *, signed: bool) -> Event:
+    subject = understand(wallet, request.letter)
+    # Restore the freeze state that the wallet had when the request arrived.
+    freeze_state = (
+        FrozenRecord(request.at_ms, request.frozen) if request.frozen else ThawedRecord(request.at_ms)
+    )
+    judge.apply(freeze_state, wallet.wallet_id)
+    facts = judge.facts(subject, NOTHING_SAID, Now(request.at_ms, request.at_ms))
+    return Event(subject.request_id.hex(), request.at_ms, facts, outcome, signed)

@@ -1,7 +1,6 @@
-"""What a node's judge answers: the shape of a judgement, and what the signing desk asks of a judge.
+"""The interface between a node's handlers and its judge, and the `Judgement` that the judge returns.
 
-The desk does not know how a judgement is made; `cluster.judge.policy_judge` makes it with the policy
-package, and a test may make it otherwise.
+`cluster.judge.policy_judge` implements it with the `policy` package. Tests may substitute their own.
 """
 
 from __future__ import annotations
@@ -31,15 +30,24 @@ from policy.quorum import NO_DEMANDS, Conditions, Seat
 
 
 class Judgement(Struct, frozen=True):
-    """What this node thinks of one request, now.
+    """This node's current decision on one request.
 
-    `codes` are policy tags and may leave the node; `reasons` are in words and stay. `conditions` are those on the
-    quorum; `question` is what the owner would be asked, `asks_owner` that the owner's yes is missing, `number` that it
-    must come with the number the asking device shows, `unlocked` that an unlocked terminal may give it.
-    `wait_until_ms` is when, on the policy clock, a waiting spend is to be judged again. `notices` are what the owner is
-    to be told; `freezes` that the wallet is to be frozen here. `grant` and `intent` (32 bytes or none) are what a
-    signature would use up; `height` is the height of the chain as this judgement knew it; `shadow` is what a draft
-    would have said, where that is news. `chain` is what it knew of the chain, where this node has a source.
+    Attributes:
+        codes: policy tags, which may be sent to peers.
+        reasons: explanations for the owner, which never leave the node.
+        conditions: requirements on the signing quorum.
+        question: the text with which the owner is asked.
+        asks_owner: the owner's approval is missing.
+        number: the approval must include the number shown on the requesting device.
+        unlocked: the approval may come from an unlocked terminal.
+        wait_until_ms: when to judge a delayed spend again, on the policy clock.
+        notices: notifications for the owner.
+        freezes: the wallet must be frozen at this node.
+        grant: the id (32 bytes) of the grant that a signature would use, or empty.
+        intent: the id (32 bytes) of the intent that a signature would use, or empty.
+        height: the block height known at the time.
+        shadow: the shadow policy's decision, if it differs and is not yet recorded.
+        chain: the blockchain facts that were used, if the node has a chain backend.
     """
 
     decision: Decision
@@ -62,21 +70,21 @@ class Judgement(Struct, frozen=True):
 
     @classmethod
     def nothing_yet(cls) -> Judgement:
-        """Stands before the first judgement; nothing is ever approved by it."""
+        """Return the placeholder for a request that has not been judged. It is a refusal."""
         return cls(Decision.REFUSE, ("not-judged",), NO_ID)
 
     @classmethod
     def refusal(cls, codes: tuple[str, ...], policy_digest: bytes) -> Judgement:
-        """A refusal with these codes, as it was remembered."""
+        """Return a refusal with these codes."""
         return cls(Decision.REFUSE, codes, policy_digest)
 
     @property
     def approves(self) -> bool:
-        """Whether it lets this node sign, its conditions granted."""
+        """True if this node may sign, provided that the quorum meets `conditions`."""
         return self.decision is Decision.APPROVE
 
     def same_as(self, other: Judgement) -> bool:
-        """Whether two judgements say the same to the others."""
+        """Return True if both judgements have the same decision, codes and policy."""
         return (self.decision, self.codes, self.policy_digest) == (
             other.decision,
             other.codes,
@@ -84,14 +92,15 @@ class Judgement(Struct, frozen=True):
         )
 
     def lacks(self, quorum: tuple[Seat, ...]) -> tuple[str, ...]:
-        """What a quorum lacks for this judgement's conditions: policy tags; none when nothing."""
+        """Return the policy tags of the conditions that `quorum` does not meet."""
         return tuple(tag for tag, _ in self.conditions.faults(quorum))
 
 
 class OwnerReply(Struct, frozen=True):
-    """The owner's answer to a spend: when by the policy clock, and whether with the asking device's number.
+    """The owner's reply about a spend, at `at_ms` on the policy clock.
 
-    `unlocked` says that it came without the passphrase, from an unlocked terminal.
+    `matched` is True if it included the requesting device's number. `unlocked` is True if it came from an
+    unlocked terminal, without the passphrase.
     """
 
     yes: bool
@@ -101,7 +110,7 @@ class OwnerReply(Struct, frozen=True):
 
 
 class PersonReply(Struct, frozen=True):
-    """What a person (identity key, 32 bytes) signed about a spend, and when that came by the policy clock."""
+    """An approver's reply about a spend, with their identity key (32 bytes) and its time on the policy clock."""
 
     identity: bytes
     yes: bool
@@ -109,7 +118,7 @@ class PersonReply(Struct, frozen=True):
 
 
 class Words(Struct, frozen=True):
-    """All that was said of one spend at this node, and since when (on the policy clock) it waits, if it does."""
+    """The replies about one spend at this node, and the start of its delay on the policy clock, if it has one."""
 
     owner: OwnerReply | None = None
     people: tuple[PersonReply, ...] = ()
@@ -117,80 +126,80 @@ class Words(Struct, frozen=True):
 
 
 NOTHING_SAID = Words()
-"""Nobody has said anything yet."""
+"""The value for a spend with no replies and no delay."""
 
 
 class Judge(Protocol):
-    """Judges requests for one node, and keeps the books that its judgements depend on."""
+    """Judges one node's requests, and tracks the state that its judgements depend on."""
 
     @property
     def profiles(self) -> Profiles:
-        """The profiles in force."""
+        """The active profiles."""
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
-        """Judge with the policy, budget and clock of this moment; total, and fails closed."""
+    def judge(self, subject: Subject, replies: Words, now: Now) -> Judgement:
+        """Judge a request with the current policy, budgets and clock. Any failure gives a refusal."""
 
-    def facts(self, subject: Subject, words: Words, now: Now) -> Facts:
-        """All that a judgement of this moment rests on."""
+    def facts(self, subject: Subject, replies: Words, now: Now) -> Facts:
+        """Return everything that the policy would use to judge the request now."""
 
     @property
     def swaps(self) -> SwapBook:
-        """The swaps that this node keeps."""
+        """The swaps that this node has stored."""
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Whether the same payment, of other coins, would be judged no worse after this one."""
+        """Return True if an equal payment from other UTXOs, made after this one, would be judged no more strictly."""
 
-    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
-        """Count what may now be signed against the budgets; the same spend counts once."""
+    def book(self, record: SignedRecord, wallet_id: bytes) -> None:
+        """Charge a signed spend to the budgets. Each spend counts once."""
 
     def budget_time(self, now: Now) -> int:
-        """The time, in ms, at which a spend signed now is booked."""
+        """Return the policy clock's time in ms, at which a spend signed now is booked."""
 
     def see_clock(self, now: Now) -> None:
-        """Take a reading of the clocks into account."""
+        """Update the policy clock from a reading of the system clocks."""
 
     def see_chain(self, news: ChainNews | None) -> None:
-        """Judge by this from now on; None where nothing of the chain can be believed."""
+        """Use this blockchain report from now on. None means that there is no trusted report."""
 
     @property
     def clock_in_doubt(self) -> bool:
-        """Whether the wall clock claims a jump, or a gap across a restart, that nobody has confirmed."""
+        """True if the wall clock shows a jump, or a gap across a restart, that has not been confirmed."""
 
     @property
     def clock_vouched(self) -> bool:
-        """Whether peers said that the hour is right, and nothing has happened to it since."""
+        """True if peers have confirmed the wall clock and it has stayed trusted since."""
 
     def frozen(self, wallet_id: bytes) -> str:
-        """Why a wallet is frozen at this node; "" where it is not."""
+        """Return why the wallet is frozen at this node, or "" if it is not."""
 
     @property
     def holds(self) -> Holds:
-        """Who froze what, and until when."""
+        """The freezes of this node's wallets."""
 
     @property
     def grants(self) -> Grants:
-        """The grants that its judgements go by."""
+        """This node's grants."""
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """What is left of a grant at this node; None where there is no policy, so that nothing is signed under it."""
+        """Return the unused part of a grant, or None if the wallet has no policy and so cannot sign."""
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Find which bookings the next snapshot lets stand; since when those are all of each wallet."""
+        """Select the bookings that the next snapshot retains. Return the time from which each wallet's are complete."""
 
-    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
-        """Whether a start must read a booking, once it is chosen what stands."""
+    def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
+        """Return True if the snapshot prepared by `choose` must retain this booking."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
 
     def digest_for(self, wallet_id: bytes) -> bytes:
-        """The digest (32 bytes) of the policy in force for a wallet."""
+        """Return the digest (32 bytes) of the wallet's active policy."""
 
     def clock_entry(self, now: Now) -> Body | None:
-        """What is to be written down of the clock now; to be asked again until there is nothing."""
+        """Return the next clock record to store. Call this and store the result until it returns None."""
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """What to remember when the time is confirmed for the first time after a recovery."""
+        """Return the record to store when the clock is first confirmed after a recovery, otherwise None."""
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """The wall clock is right: its owner says so, or peers do."""
+        """Accept the wall clock as correct, on the authority of the owner or, with `by_peers`, of peers."""

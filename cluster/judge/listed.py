@@ -1,6 +1,7 @@
-"""Since when each payee has stood in a list of a policy: kept with it, and looked up again in what was kept.
+"""The time since which each payee has been in one of a policy's lists, as stored in its policy record.
 
-Where a policy names files of payees there are very many: two bytes for each say which of a few dates it has.
+Payee files can be very long, so each of their scripts is stored as a two-byte index into a short table of
+dates.
 """
 
 from __future__ import annotations
@@ -14,43 +15,43 @@ __all__ = ["Earlier", "dated", "listed_in"]
 
 
 def dated(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tuple[int, ...], bytes]:
-    """The dates that these scripts have, and for each of them in order which."""
-    order, places = dict[int, int](), bytearray()
+    """Return the distinct dates of these scripts, and a two-byte index into those dates for each script in order."""
+    date_indexes, indexes = dict[int, int](), bytearray()
     for script in scripts:
-        places += order.setdefault(since(script), len(order)).to_bytes(2, "big")
-    return tuple(order), bytes(places)
+        indexes += date_indexes.setdefault(since(script), len(date_indexes)).to_bytes(2, "big")
+    return tuple(date_indexes), bytes(indexes)
 
 
-def listed_in(kept: PolicyRecord, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
-    """The dates that a record holds; `scripts` gives all that stand in the lists of its profile."""
-    return _Many(kept, scripts()) if isinstance(kept, PolicyListsRecord) else dict(kept.listed)
+def listed_in(record: PolicyRecord, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
+    """Return each script's listing date from a record. `scripts` returns all listed scripts of its profile."""
+    return _PackedDates(record, scripts()) if isinstance(record, PolicyListsRecord) else dict(record.listed)
 
 
-class _Many(Mapping[bytes, int]):
-    """Finds a script by halves."""
+class _PackedDates(Mapping[bytes, int]):
+    """The listing dates in a `PolicyListsRecord`, looked up by binary search over the sorted scripts."""
 
-    __slots__ = ("_kept", "_order")
+    __slots__ = ("_record", "_scripts")
 
     def __init__(self, kept: PolicyListsRecord, scripts: Iterable[bytes]) -> None:
-        self._kept = kept
-        self._order = sorted(scripts)
+        self._record = kept
+        self._scripts = sorted(scripts)
 
     def __getitem__(self, script: bytes) -> int:
-        order = self._order
-        at = bisect_left(order, script)
-        if at == len(order) or order[at] != script:
+        scripts = self._scripts
+        index = bisect_left(scripts, script)
+        if index == len(scripts) or scripts[index] != script:
             raise KeyError(script)
-        return self._kept.dates[int.from_bytes(self._kept.places[2 * at : 2 * at + 2], "big")]
+        return self._record.dates[int.from_bytes(self._record.places[2 * index : 2 * index + 2], "big")]
 
     def __iter__(self) -> Iterator[bytes]:
-        return iter(self._order)
+        return iter(self._scripts)
 
     def __len__(self) -> int:
-        return len(self._order)
+        return len(self._scripts)
 
 
 class Earlier(Mapping[bytes, int]):
-    """The same dates, each so much earlier."""
+    """A view of listing dates, each moved earlier by `by_ms`."""
 
     __slots__ = ("_by_ms", "_dates")
 

@@ -1,7 +1,7 @@
-"""The judge of a real node: its policy profile, its books, its clock, over the pure `policy` package.
+"""The production `Judge`, which applies the stateless `policy` package to a node's profiles, budgets and clock.
 
-Which profile is in force is a record, never a file; a wallet without one of its own goes by the profile for all,
-and a node without any refuses everything.
+The active profile comes from a record, never from a file. A wallet without its own profile uses the default
+one, and a node without any profile refuses everything.
 """
 
 from __future__ import annotations
@@ -42,20 +42,22 @@ from policy.judging.rescuing import is_rescue
 from taproot import Network, OutPoint
 
 CLOCK_EVERY_MS = 3_600_000
-"""How often the policy's time is written down, so that a restart loses little of it."""
+"""How often the policy clock is stored, so that a restart loses little time."""
 
-_OTHER = b"\xff" * 32
-"""Stands for another payment than any there is."""
+_DUMMY_ID = b"\xff" * 32
+"""The id and txid of a hypothetical payment, distinct from any real one."""
 
 NO_RESCUE = "request-no-rescue"
-"""What a node asked for is not, or no longer, a rescue by the policy in force."""
+"""The code for a node's own request that the active policy does not, or no longer, class as a rescue."""
 
 
 class PolicyJudge:
-    """Judges by the profile in force, with the budgets, the clock and the freezes of one node."""
+    """Judges requests by the active profile, with one node's budgets, clock and freezes."""
 
     def __init__(self, roster: Roster, me: bytes, read: ReadPolicy, chain: RecordLog) -> None:
-        """`me` is this node's identity key (32 bytes), `read` types the texts of a profile, `chain` finds records."""
+        """Create the judge of the node with identity key `me`. `read` parses profiles, and `chain` is the
+        record log.
+        """
         self._roster = roster
         self._me = me
         self._roles = {node.identity: node.role for node in roster.nodes}
@@ -74,13 +76,13 @@ class PolicyJudge:
         self._written_ms = 0
         self._hour = NO_HOUR
         self._in_doubt_ms: int | None = None
-        self._to_note: SpendsMoved | None = None
-        self._chain_says: ChainNews | None = None
+        self._pending_move: SpendsMoved | None = None
+        self._chain_report: ChainNews | None = None
 
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         self.shadow.apply(entry, wallet_id)
         self.holds.apply(entry, wallet_id)
         self.swaps.apply(entry, wallet_id)
@@ -88,17 +90,18 @@ class PolicyJudge:
             case PolicyRecord():
                 self.profiles.apply(entry, wallet_id)
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
-                # Until it is confirmed it is the wall clock's, which may lie years behind, or ahead.
+                # An unconfirmed time comes from the wall clock, which may be years off in either direction.
                 guessed_ms = max(self._exhausted_ms or 0, at_ms, self._last_ms or 0)
                 self._exhausted_ms = at_ms if confirmed else guessed_ms
                 self._rebuilt_at_ms = at_ms - self._hour.ahead_ms if confirmed else 0
                 self._recovery_open = not confirmed
-                # Unconfirmed it is the wall clock's, which must end no freeze and no cooldown.
+                # An unconfirmed wall time must not advance the policy clock and so end a freeze or cooldown.
                 if confirmed or self._last_ms is None:
                     self._last_ms = max(self._last_ms or 0, at_ms)
             case ClockRecord(policy_ms=policy_ms):
                 self._last_ms = max(self._last_ms or 0, policy_ms)
-                # No window passes yet; and a snapshot forgets the times before this one.
+                # No budget window may pass before the clock is confirmed, and a snapshot drops earlier clock
+                # records.
                 if self._recovery_open:
                     self._exhausted_ms = max(self._exhausted_ms or 0, policy_ms)
             case HourRecord():
@@ -106,11 +109,11 @@ class PolicyJudge:
             case SignedRecord(budget_ms=budget_ms) | SpentUnheard(budget_ms=budget_ms):
                 self._last_ms = max(self._last_ms or 0, budget_ms)
                 if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
-                    self._to_note = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
+                    self._pending_move = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
                 if isinstance(entry, SpentUnheard):
                     self._books.add_unheard(entry, wallet_id)
             case SpendsMoved():
-                self._to_note = None
+                self._pending_move = None
                 self._in_doubt_ms = entry.since_ms if entry.by_ms is None else None
                 self._books.move(entry)
             case GrantRecord() | GrantRevoked():
@@ -125,9 +128,10 @@ class PolicyJudge:
     # Time.
 
     def see_clock(self, now: Now) -> None:
-        """Take a reading of the clocks into account.
+        """Update the policy clock from a reading of the system clocks.
 
-        A machine that slept may have had its clock set back by as long, which no jump shows: it counts as restarted.
+        A suspend is treated as a restart, since the wall clock could be set back by its length without a
+        visible jump.
         """
         if self._clock is not None and now.asleep_ms - self._asleep_ms <= SLACK_MS:
             self._clock = self._clock.read(wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms)
@@ -142,46 +146,50 @@ class PolicyJudge:
             self._clock = PolicyClock.restarted(last_ms=last_ms, monotonic_ms=now.monotonic_ms, hour=hour)
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """The wall clock is right: its owner says so, or peers do."""
+        """Accept the wall clock as correct, on the authority of the owner or, with `by_peers`, of peers."""
         before_ms = self.budget_time(now)
-        assert self._clock is not None  # budget_time made it
+        assert self._clock is not None  # created by budget_time
         self._asleep_ms = now.asleep_ms
         self._clock = self._clock.confirm(
             wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms, by_peers=by_peers
         )
         if self._in_doubt_ms is not None:
             by_ms = self._clock.now_ms - before_ms
-            self._to_note = SpendsMoved(now.wall_ms, self._in_doubt_ms, before_ms, by_ms)
-        self._written_ms = 0  # so that the confirmed time is written down at once
+            self._pending_move = SpendsMoved(now.wall_ms, self._in_doubt_ms, before_ms, by_ms)
+        self._written_ms = 0  # store the confirmed time at once
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """The end of a recovery whose time was never confirmed before: from here on its windows begin to pass."""
+        """Return the record that starts the budget windows once the clock is confirmed after a recovery, or None."""
         if not self._recovery_open or self.clock_in_doubt:
             return None
         return RecoveredRecord(self.budget_time(now), confirmed=True)
 
     def reading(self, now: Now) -> ClockReading:
-        """The hour at this moment, as judgements are given it."""
+        """Return the current time as the policy sees it."""
         self.see_clock(now)
-        assert self._clock is not None  # see_clock made it
+        assert self._clock is not None  # created by see_clock
         return self._clock.reading
 
     @property
     def clock_in_doubt(self) -> bool:
-        """Whether the wall clock claims a jump, or a gap across a restart, that nobody has confirmed."""
+        """True if the wall clock shows a jump, or a gap across a restart, that has not been confirmed."""
         return self._clock is None or self._clock.in_doubt
 
     @property
     def clock_vouched(self) -> bool:
-        """Whether peers said that the hour is right, and nothing has happened to it since."""
+        """True if peers have confirmed the wall clock and it has stayed trusted since."""
         return self._clock is not None and self._clock.vouched and not self._clock.in_doubt
 
     def clock_entry(self, now: Now) -> ClockRecord | HourRecord | SpendsMoved | None:
-        """What was signed in doubt, the hour when it was confirmed anew, and now and then the policy's time."""
-        if self._to_note is not None:
-            return self._to_note
+        """Return the next clock record to store, or None.
+
+        In order of priority, that is a time adjustment for spends signed under an untrusted clock, a newly
+        confirmed wall time, or the hourly reading of the policy clock.
+        """
+        if self._pending_move is not None:
+            return self._pending_move
         policy_ms = self.budget_time(now)
-        assert self._clock is not None  # budget_time made it
+        assert self._clock is not None  # created by budget_time
         hour = self._clock.hour
         if hour != self._hour and hour.bound_ms is not None:
             return HourRecord(now.wall_ms, hour.ahead_ms, hour.bound_ms, hour.by_peers)
@@ -191,29 +199,29 @@ class PolicyJudge:
         return ClockRecord(now.wall_ms, policy_ms)
 
     def budget_time(self, now: Now) -> int:
-        """The time, in ms, at which a spend signed now is booked."""
+        """Return the policy clock's time in ms, at which a spend signed now is booked."""
         self.see_clock(now)
-        assert self._clock is not None  # see_clock made it
+        assert self._clock is not None  # created by see_clock
         return self._clock.now_ms
 
     # Judging.
 
     def see_chain(self, news: ChainNews | None) -> None:
-        """Judge by this from now on; None where nothing of the chain can be believed."""
-        self._chain_says = news
+        """Use this blockchain report from now on. None means that there is no trusted report."""
+        self._chain_report = news
 
     def digest_for(self, wallet_id: bytes) -> bytes:
-        """The digest (32 bytes) of the policy in force for a wallet; zeros when there is none."""
+        """Return the digest (32 bytes) of the wallet's active policy, or zeros if it has none."""
         return self.profiles.digest_for(wallet_id)
 
     def frozen(self, wallet_id: bytes) -> str:
-        """Why a wallet is frozen at this node; "" where it is not."""
+        """Return why the wallet is frozen at this node, or "" if it is not."""
         return self.holds.why(wallet_id, None if self._clock is None else self._clock.now_ms)
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
-        """Judge with the policy, budget and clock of this moment; a node without a profile refuses.
+    def judge(self, subject: Subject, replies: Words, now: Now) -> Judgement:
+        """Judge a request with the current policy, budgets and clock. A node without a profile refuses.
 
-        A judgement knows hours alone: all of the policy's times are brought to the hour before it, and back after it.
+        The `policy` package works in wall time, so policy clock times are converted on the way in and out.
         """
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
@@ -221,28 +229,28 @@ class PolicyJudge:
                 Decision.REFUSE,
                 ("policy-none",),
                 NO_ID,
-                ("this node has no policy: `assent policy set FILE`",),
+                ("this node has no policy; run `assent policy set FILE`",),
             )
         if self._roster.client(subject.client) is None and not is_rescue(profile, subject.spend):
-            # A node may ask for a rescue alone, and what was one when it asked need not be one now.
-            text = f"{NO_RESCUE}: a node may ask for nothing but what the policy in force lets a rescue be"
+            # A node may request only a rescue, and the policy may have changed since it did.
+            text = f"{NO_RESCUE}: a node may request only a spend that the active policy defines as a rescue"
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
-        facts = self.facts(subject, words, now)
-        found = judge(profile, facts)
-        booking, decision = found.booking, Decision(int(found.outcome))
+        facts = self.facts(subject, replies, now)
+        result = judge(profile, facts)
+        booking, decision = result.booking, Decision(int(result.outcome))
         return Judgement(
             decision,
-            found.codes,
-            found.policy_digest,
-            tuple(f"{reason.tag}: {reason.text}" for reason in found.reasons),
-            found.conditions,
-            found.question,
-            asks_owner=found.asks_owner,
-            number=found.number,
-            unlocked=found.unlocked,
-            wait_until_ms=None if found.wait_until_ms is None else found.wait_until_ms + self._ahead_ms,
-            notices=found.notices,
-            freezes=found.freezes,
+            result.codes,
+            result.policy_digest,
+            tuple(f"{reason.tag}: {reason.text}" for reason in result.reasons),
+            result.conditions,
+            result.question,
+            asks_owner=result.asks_owner,
+            number=result.number,
+            unlocked=result.unlocked,
+            wait_until_ms=None if result.wait_until_ms is None else result.wait_until_ms + self._ahead_ms,
+            notices=result.notices,
+            freezes=result.freezes,
             grant=b"" if booking is None else booking.grant,
             intent=b"" if booking is None else booking.intent,
             height=None if booking is None else booking.height,
@@ -251,30 +259,30 @@ class PolicyJudge:
         )
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Whether the same payment, of other coins, would be judged no worse after this one."""
+        """Return True if an equal payment from other UTXOs, made after this one, would be judged no more strictly."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
             return False
         facts = self.facts(subject, NOTHING_SAID, now)
-        assert facts.book is not None  # this judge always has one
+        assert facts.book is not None  # `facts` always sets it
         first = judge(profile, facts)
         booking = first.booking or facts.booking(0 if facts.clock is None else facts.clock.now_ms)
-        other = replace(booking, spend_id=_OTHER, outpoints=(OutPoint(_OTHER, 0),))
+        other = replace(booking, spend_id=_DUMMY_ID, outpoints=(OutPoint(_DUMMY_ID, 0),))
         second = judge(profile, replace(facts, book=facts.book.supposing(other)))
         return int(second.outcome) <= int(first.outcome)
 
-    def facts(self, subject: Subject, words: Words, now: Now) -> Facts:
-        """All that a judgement of this moment rests on."""
+    def facts(self, subject: Subject, replies: Words, now: Now) -> Facts:
+        """Return everything that the policy would use to judge the request now."""
         wallet = subject.wallet
         self.see_clock(now)
-        ahead_ms, since_ms = self._ahead_ms, words.waiting_since_ms
+        ahead_ms, since_ms = self._ahead_ms, replies.waiting_since_ms
         initiator = self._roster.person_of(subject.client)
-        book, news = self.book_of(wallet.wallet_id), self._chain_says
+        book, news = self.book_of(wallet.wallet_id), self._chain_report
         return Facts(
             spend=subject.spend,
             spend_id=subject.spend_id,
-            wallet=replace(self.wallet_facts(wallet), way=self._way(wallet, subject.route)),
-            # A node may ask too, for a rescue, and is nobody's device.
+            wallet=replace(self.wallet_facts(wallet), way=self._route_facts(wallet, subject.route)),
+            # The sender may also be a node requesting a rescue, which belongs to no approver.
             initiator=self._roster.name_of(subject.client) if self._roster.role_of(subject.client) else "",
             initiator_person=initiator.name if initiator is not None else "",
             initiator_roles=initiator.roles if initiator is not None else (),
@@ -283,8 +291,8 @@ class PolicyJudge:
             chain=None
             if news is None
             else facts_for(news, wallet.wallet_id, subject.spend, subject.spend_id, book),
-            owner_said=_owner_said(words.owner, ahead_ms),
-            people=self._people(words),
+            owner_said=_owner_reply(replies.owner, ahead_ms),
+            people=self._approver_replies(replies),
             waiting_since_ms=None if since_ms is None else since_ms - ahead_ms,
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
@@ -296,24 +304,24 @@ class PolicyJudge:
 
     @property
     def _ahead_ms(self) -> int:
-        """How far the policy's time runs ahead of the hour."""
+        """How far the policy clock is ahead of the wall time."""
         return self._hour.ahead_ms if self._clock is None else self._clock.hour.ahead_ms
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
         return Earlier(listed, ahead_ms) if ahead_ms else listed
 
-    def _people(self, words: Words) -> tuple[PersonSaid, ...]:
-        """What people said, in the roster's terms; a person who left it does not count."""
-        known = [(self._roster.person(word.identity), word) for word in words.people]
+    def _approver_replies(self, replies: Words) -> tuple[PersonSaid, ...]:
+        """Return the approvers' replies with their names and roles, omitting anyone who is not in the roster."""
+        known = [(self._roster.person(reply.identity), reply) for reply in replies.people]
         return tuple(
-            PersonSaid(person.name, person.roles, word.yes, word.at_ms - self._ahead_ms)
-            for person, word in known
+            PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - self._ahead_ms)
+            for person, reply in known
             if person is not None
         )
 
     def wallet_facts(self, wallet: Wallet) -> WalletFacts:
-        """A wallet as a judgement sees it."""
+        """Return the facts about a wallet that the policy uses."""
         charter = wallet.charter
         return WalletFacts(
             known=wallet.may_sign,
@@ -328,8 +336,8 @@ class PolicyJudge:
             leaves=tuple((name, route.approvals) for name, route in wallet.routes.items() if name),
         )
 
-    def _way(self, wallet: Wallet, route: Route) -> WayFacts:
-        """The way of a spend: how many nodes it takes, and who has a part in it."""
+    def _route_facts(self, wallet: Wallet, route: Route) -> WayFacts:
+        """Return the facts about a spending path: the approvals that it needs, and its participants."""
         charter = wallet.charter
         names = [outsider.name for outsider in charter.outsiders]
         return WayFacts(
@@ -341,7 +349,7 @@ class PolicyJudge:
         )
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """What is left of a grant at this node; None where there is no policy, so that nothing is signed under it."""
+        """Return the unused part of a grant, or None if the wallet has no policy and so cannot sign."""
         profile = self.profiles.profile_for(wallet.wallet_id)
         if profile is None:
             return None
@@ -350,38 +358,38 @@ class PolicyJudge:
     def _role(self, identity: bytes) -> str:
         return self._roles.get(identity, "")
 
-    # Books.
+    # Budgets.
 
     def book_of(self, wallet_id: bytes) -> Book:
-        """What has been signed away from a wallet, and at what hour."""
-        book = self._books.of(wallet_id, self._looks_back_to(wallet_id), self._ahead_ms)
+        """Return the wallet's spending history, in wall time."""
+        book = self._books.of(wallet_id, self._window_start(wallet_id), self._ahead_ms)
         if self._exhausted_ms is None:
             return book
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Find which bookings the next snapshot lets stand; since when those are all of each wallet."""
-        grants = frozenset(kept.grant.id for kept in self.grants.all)
-        return self._books.choose(self._looks_back_to, grants, self.budget_time(now))
+        """Select the bookings that the next snapshot retains. Return the time from which each wallet's are complete."""
+        grants = frozenset(active.grant.id for active in self.grants.all)
+        return self._books.choose(self._window_start, grants, self.budget_time(now))
 
-    def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
-        """Whether a start must read a booking, once it is chosen what stands."""
-        return self._books.needs(kept, wallet_id)
+    def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
+        """Return True if the snapshot prepared by `choose` must retain this booking."""
+        return self._books.needs(record, wallet_id)
 
-    def _looks_back_to(self, wallet_id: bytes) -> int:
-        """When the longest window begins in which the policy, or a draft beside it, counts earlier spends."""
+    def _window_start(self, wallet_id: bytes) -> int:
+        """Return the start of the longest budget window of the wallet's active and shadow policies."""
         now_ms = self._clock.now_ms if self._clock is not None else self._last_ms or 0
         profiles = (self.profiles.profile_for(wallet_id), self.shadow.draft_for(wallet_id))
         windows = [window for profile in profiles if profile is not None for window in profile.windows]
         return min((window.start_ms(now_ms, in_doubt=True) for window in windows), default=now_ms)
 
-    def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
-        """Count what may now be signed; the same spend counts once, whatever it is asked under."""
-        self._books.add(kept, wallet_id)
+    def book(self, record: SignedRecord, wallet_id: bytes) -> None:
+        """Charge a signed spend to the budgets. Each spend counts once."""
+        self._books.add(record, wallet_id)
 
 
-def _owner_said(word: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
-    """The owner's answer as a judgement counts it: by the hour, not by the policy's time."""
-    if word is None:
+def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
+    """Convert the owner's reply for the policy, changing its time from the policy clock to wall time."""
+    if reply is None:
         return None
-    return OwnerSaid(word.yes, word.at_ms - ahead_ms, word.matched, word.unlocked)
+    return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)

@@ -1,7 +1,7 @@
-"""The profiles in force at a node: each is what its newest record says, and no file can change it.
+"""A node's active profiles. Each is defined by its latest record, so editing a file cannot change it.
 
-A wallet without a profile of its own goes by the profile for all. Only profiles in force are ever read: one that was
-superseded need not load any more. Versions count the records of one wallet id, from 1.
+A wallet without its own profile uses the default one. Only active profiles are parsed, so a superseded profile
+need not load any more. Versions count from 1 for each wallet id.
 """
 
 from __future__ import annotations
@@ -21,17 +21,18 @@ from policy.profile.profile import Profile
 
 
 class ReadPolicy(Protocol):
-    """Types a profile's text and its base's (empty: none), with the lists that are here; ValueError if it cannot."""
+    """A parser of profiles."""
 
     def __call__(self, text: str, base: str, payees: PayeeLists = NO_PAYEES, /) -> Profile:
-        """As above."""
+        """Parse a profile with its base's text (empty if none) and payee lists. Raises ValueError if it is invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class Texts:
-    """A profile as a person wrote it, and the text of the one that it extends; empty where it extends none.
+    """The text of a profile, and of the base profile that it extends (empty if none).
 
-    `payees` are the lists in files that came with it; whether texts are the same, their digests in the text say.
+    `payees` holds the content of its payee files. It is ignored in comparisons, because the text contains their
+    digests.
     """
 
     text: str
@@ -44,7 +45,7 @@ class Texts:
 
 @dataclass(frozen=True, slots=True)
 class Weighing:
-    """What a proposed profile would change: the computed difference, and both digests (zeros: nothing in force)."""
+    """The effect of a proposed profile: the diff, its digest, and the active profile's digest (zeros if none)."""
 
     diff: Diff
     digest: bytes
@@ -52,143 +53,147 @@ class Weighing:
 
     @property
     def first(self) -> bool:
-        """Whether nothing is in force yet, so that there is nothing to loosen."""
+        """True if there is no active profile yet."""
         return self.base_digest == NO_ID
 
     @property
     def loosens(self) -> bool:
-        """Whether anything at all becomes looser, so that the owner alone may not do it at once."""
+        """True if any rule becomes looser, in which case the owner alone cannot activate it at once."""
         return not self.first and self.diff.direction in {Direction.LOOSER, Direction.BOTH}
 
 
 class Profiles:
-    """The profiles in force by wallet id; 32 zero bytes for the one that holds where a wallet has none."""
+    """The active profiles by wallet id. The default profile is stored under `NO_WALLET`."""
 
     def __init__(self, read: ReadPolicy, network: str) -> None:
-        """`network` is the only one whose profiles may be put in force here."""
+        """Start with no profiles. Only profiles for `network` may be activated."""
         self._read = read
         self._network = network
-        self._kept: dict[bytes, PolicyRecord] = {}
-        self._typed: dict[bytes, Profile] = {}
+        self._records: dict[bytes, PolicyRecord] = {}
+        self._parsed: dict[bytes, Profile] = {}
         self._listed: dict[bytes, Mapping[bytes, int]] = {}
-        self._floor = 0
+        self._base_version = 0
 
-    def apply(self, kept: PolicyRecord, wallet_id: bytes) -> None:
-        """A record of this node's own; only the newest of a wallet id is read, and only when it is needed."""
-        self._kept[wallet_id] = kept
-        self._typed.pop(wallet_id, None)
+    def apply(self, record: PolicyRecord, wallet_id: bytes) -> None:
+        """Make a policy record the active one for a wallet id. It is parsed on first use."""
+        self._records[wallet_id] = record
+        self._parsed.pop(wallet_id, None)
         self._listed.pop(wallet_id, None)
 
-    def supersede(self, kept: PolicyRecord) -> None:
-        """For a profile in force that cannot be read, where no other is known: only its version still counts."""
-        self._floor = kept.version
+    def supersede(self, record: PolicyRecord) -> None:
+        """Continue version numbers after `record`, an active profile that can no longer be parsed and has no
+        substitute.
+        """
+        self._base_version = record.version
 
     def settle(self) -> None:
-        """All records are read: ValueError when a profile in force no longer loads."""
-        for wallet_id, kept in self._kept.items():
+        """Parse the active profiles after the replay. Raises ValueError if one no longer loads."""
+        for wallet_id, record in self._records.items():
             try:
                 self._profile(wallet_id)
             except ValueError as error:
-                text = f"the policy in force (version {kept.version}) no longer loads: {error}"
+                text = f"the active policy (version {record.version}) no longer loads: {error}"
                 raise ValueError(text) from error
-            self.listed_since(wallet_id)  # now, and not with the first payment
+            self.listed_since(wallet_id)  # fill the cache now, not during the first payment
 
-    # What holds.
+    # Active profiles.
 
     @property
     def kept(self) -> Mapping[bytes, PolicyRecord]:
-        """The newest record of each wallet id that has a profile."""
-        return self._kept
+        """The latest policy record of each wallet id that has one."""
+        return self._records
 
     def place(self, wallet_id: bytes) -> bytes | None:
-        """Under which id the profile for a wallet is kept: its own, the one for all, or none."""
-        if wallet_id in self._kept:
+        """Return the key of the profile that applies to a wallet: its own id, `NO_WALLET`, or None if none applies."""
+        if wallet_id in self._records:
             return wallet_id
-        return NO_WALLET if NO_WALLET in self._kept else None
+        return NO_WALLET if NO_WALLET in self._records else None
 
     def in_force(self, wallet_id: bytes) -> PolicyRecord | None:
-        """The record that holds for a wallet."""
-        place = self.place(wallet_id)
-        return None if place is None else self._kept[place]
+        """Return the record of the wallet's active profile, or None."""
+        key = self.place(wallet_id)
+        return None if key is None else self._records[key]
 
     def profile_for(self, wallet_id: bytes) -> Profile | None:
-        """The profile that holds for a wallet."""
-        place = self.place(wallet_id)
-        return None if place is None else self._profile(place)
+        """Return the wallet's active profile, or None."""
+        key = self.place(wallet_id)
+        return None if key is None else self._profile(key)
 
     def digest_for(self, wallet_id: bytes) -> bytes:
-        """The digest (32 bytes) of the profile that holds for a wallet; zeros when there is none."""
+        """Return the digest (32 bytes) of the wallet's active profile, or zeros if it has none."""
         profile = self.profile_for(wallet_id)
         return NO_ID if profile is None else profile.digest
 
     def version_for(self, wallet_id: bytes) -> int:
-        """The version of the profile that holds for a wallet; 0 when there is none."""
-        kept = self.in_force(wallet_id)
-        return 0 if kept is None else kept.version
+        """Return the version of the wallet's active profile, or 0 if it has none."""
+        record = self.in_force(wallet_id)
+        return 0 if record is None else record.version
 
     def next_version(self, wallet_id: bytes) -> int:
-        """The version that the next profile kept under this id has."""
-        own = self._kept.get(wallet_id)
-        return 1 + (self._floor if own is None else own.version)
+        """Return the version that the next profile stored under this wallet id gets."""
+        own = self._records.get(wallet_id)
+        return 1 + (self._base_version if own is None else own.version)
 
     def listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
-        """Since when, by the policy clock, each script has stood in a list of the profile that holds."""
-        place = self.place(wallet_id)
-        if place is None:
+        """Return the policy clock time since which each script has been in a list of the wallet's active profile."""
+        key = self.place(wallet_id)
+        if key is None:
             return {}
-        if place not in self._listed:
-            self._listed[place] = listed_in(self._kept[place], lambda: self._profile(place).listed_scripts)
-        return self._listed[place]
+        if key not in self._listed:
+            self._listed[key] = listed_in(self._records[key], lambda: self._profile(key).listed_scripts)
+        return self._listed[key]
 
-    # What would hold.
+    # Proposed profiles.
 
     def weigh(self, texts: Texts, wallet_id: bytes) -> Weighing:
-        """What a text would change for a wallet; ValueError when it does not load, or is for another network."""
+        """Compare a proposed profile with the active one. Raises ValueError if it is invalid or for another network."""
         profile = self.read_whole(texts)
         if profile.network.value != self._network:
             raise ValueError(
-                f"this profile is for {profile.network.value}, and this node for {self._network}"
+                f"this profile is for {profile.network.value}, but this node runs on {self._network}"
             )
         old = self.profile_for(wallet_id)
         return Weighing(compare(old, profile), profile.digest, NO_ID if old is None else old.digest)
 
     def read(self, texts: Texts) -> Profile:
-        """The profile that a text describes, to be looked at; ValueError when it does not load."""
+        """Parse a profile for inspection, allowing missing payee files. Raises ValueError if it is invalid."""
         return self._read(texts.text, texts.base, self._lists_for(texts))
 
     def read_whole(self, texts: Texts) -> Profile:
-        """The same, to be judged by: ValueError too when it names a file of payees that is not here."""
+        """Parse a profile for judging. Raises ValueError if it is invalid or one of its payee files is missing."""
         profile = self.read(texts)
         if profile.missing_payees:
             names = ", ".join(sorted(digest.hex()[:16] for digest in profile.missing_payees))
             raise ValueError(
-                f"the payees of digest {names} are not here: give the profile with its files beside it"
+                f"the payee files with digest {names} are missing; put them next to the profile and try again"
             )
         return profile
 
     def lists_of(self, texts: Texts) -> PayeeLists:
-        """The lists in files that a text names, to be kept with it; ValueError when one is not here."""
+        """Return the payee lists that a profile refers to, for storing with it. Raises ValueError if one is missing."""
         named = self.read_whole(texts).payee_files
-        return tuple(sorted(one for one in self._lists_for(texts) if one[0] in named))
+        return tuple(sorted(payees for payees in self._lists_for(texts) if payees[0] in named))
 
     def _lists_for(self, texts: Texts) -> PayeeLists:
-        """What came with a text, and what is in force here."""
+        """Return the payee lists supplied with the text, together with those of the active profiles."""
         if "file:" not in texts.text + texts.base:
             return NO_PAYEES
-        known = {digest: one for kept in self._kept.values() for digest, one in texts_of(kept).payees}
+        known = {
+            digest: payees for record in self._records.values() for digest, payees in texts_of(record).payees
+        }
         return tuple({**known, **dict(texts.payees)}.items())
 
     def adopt(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyRecord:
-        """Put a profile in force, whatever it changes; who may is asked before. Returns the record to keep."""
-        kept = self.entry_of(texts, wallet_id, at_ms=at_ms, policy_ms=policy_ms)
-        self.apply(kept, wallet_id)
-        return kept
+        """Activate a profile and return its record to store. The caller must have checked that this is allowed."""
+        record = self.entry_of(texts, wallet_id, at_ms=at_ms, policy_ms=policy_ms)
+        self.apply(record, wallet_id)
+        return record
 
     def entry_of(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyRecord:
-        """The record that puts a profile in force."""
+        """Return the record that would activate a profile."""
         profile, lists = self.read_whole(texts), self.lists_of(texts)
         before = self.listed_since(wallet_id)
-        # While the clock is in doubt the policy's time lies behind: what is listed now must not look older.
+        # An untrusted policy clock lags behind, and a script listed now must not appear to be older.
         listed_ms = max(policy_ms, at_ms)
 
         def since(script: bytes) -> int:
@@ -197,8 +202,8 @@ class Profiles:
         scripts = sorted(profile.listed_scripts)
         make: Callable[..., PolicyRecord] = PolicyRecord
         if lists:
-            dates, places = dated(scripts, since)
-            make = partial(PolicyListsRecord, payees=lists, dates=dates, places=places)
+            dates, date_indexes = dated(scripts, since)
+            make = partial(PolicyListsRecord, payees=lists, dates=dates, places=date_indexes)
         return make(
             at_ms=at_ms,
             version=self.next_version(wallet_id),
@@ -210,13 +215,15 @@ class Profiles:
             listed=() if lists else tuple((script, since(script)) for script in scripts),
         )
 
-    def _profile(self, place: bytes) -> Profile:
-        if place not in self._typed:
-            kept = self._kept[place]
-            self._typed[place] = self.read_whole(texts_of(kept))
-        return self._typed[place]
+    def _profile(self, key: bytes) -> Profile:
+        if key not in self._parsed:
+            record = self._records[key]
+            self._parsed[key] = self.read_whole(texts_of(record))
+        return self._parsed[key]
 
 
-def texts_of(kept: PolicyRecord) -> Texts:
-    """The texts that a record holds, with their lists."""
-    return Texts(kept.text, kept.base, kept.payees if isinstance(kept, PolicyListsRecord) else NO_PAYEES)
+def texts_of(record: PolicyRecord) -> Texts:
+    """Return the texts and payee lists in a policy record."""
+    return Texts(
+        record.text, record.base, record.payees if isinstance(record, PolicyListsRecord) else NO_PAYEES
+    )

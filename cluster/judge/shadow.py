@@ -1,7 +1,7 @@
-"""A draft in the shadow: judges every request beside the policy in force, and has no say in anything.
+"""The shadow policy, a draft that is evaluated for every request alongside the active policy but has no effect.
 
-Where it would have decided otherwise, that is a record, at most one for each request and pair of outcomes, so that
-its owner can see what the next version would do before it is in force. Whatever fails in it becomes a note.
+Each differing decision is recorded, once per request and pair of outcomes, so that the owner can see what the
+draft would do before activating it. An error in the draft is recorded as a note.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
 MAX_SHOWN = 1_000
-"""How many of the newest differences are kept at hand."""
+"""The number of recent differences kept in memory."""
 
 FAILED = "shadow-failed"
-"""The code of a draft that could not judge at all."""
+"""The code for a draft whose evaluation failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShadowVerdict:
-    """What the draft would have said where the policy in force says something else."""
+    """The shadow policy's `decision` on a request, and the active policy's (`said`)."""
 
     decision: Decision
     said: Decision
@@ -34,13 +34,13 @@ class ShadowVerdict:
     note: str = ""
 
     def entry(self, at_ms: int, request_id: bytes) -> ShadowSaid:
-        """The record of it."""
+        """Return the record of this difference."""
         return ShadowSaid(at_ms, request_id, int(self.decision), int(self.said), self.codes, self.note)
 
 
 @dataclass(frozen=True, slots=True)
 class Drafting:
-    """The owner puts a draft in the shadow, or (no text) ends that; for one wallet, or 32 zero bytes for all."""
+    """The owner's command to set the shadow policy, or with empty text to remove it. `NO_WALLET` sets the default."""
 
     text: str
     base: str = ""
@@ -48,7 +48,7 @@ class Drafting:
     payees: PayeeLists = NO_PAYEES
 
     def entry(self, at_ms: int) -> ShadowRecord | ShadowEnded:
-        """The record of it."""
+        """Return the record of this command."""
         if not self.text:
             return ShadowEnded(at_ms)
         if self.payees:
@@ -57,92 +57,94 @@ class Drafting:
 
 
 class Shadow:
-    """The drafts of one node, by wallet id, and what they would have said."""
+    """A node's shadow policies by wallet id, and their differences from the active policies."""
 
     def __init__(self, read: ReadPolicy) -> None:
-        """Nothing is in the shadow yet."""
+        """Start with no shadow policies."""
         self._read = read
-        self._kept: dict[bytes, ShadowRecord] = {}
-        self._typed: dict[bytes, Profile] = {}
-        self._known: dict[bytes, set[tuple[bytes, int, int]]] = {}
-        self._said: dict[bytes, list[ShadowSaid]] = {}
+        self._records: dict[bytes, ShadowRecord] = {}
+        self._parsed: dict[bytes, Profile] = {}
+        self._recorded: dict[bytes, set[tuple[bytes, int, int]]] = {}
+        self._differences: dict[bytes, list[ShadowSaid]] = {}
 
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Take one of the node's records into account; a new draft begins with nothing said."""
+        """Apply one record to the state. A new draft starts with no recorded differences."""
         match entry:
             case ShadowRecord():
                 self._forget(wallet_id)
-                self._kept[wallet_id] = entry
+                self._records[wallet_id] = entry
             case ShadowEnded():
                 self._forget(wallet_id)
             case ShadowSaid():
-                place = self._place(wallet_id)
-                if place is not None:
-                    known = self._known.setdefault(place, set())
-                    known.add((entry.request_id, entry.decision, entry.said))
-                    said = self._said.setdefault(place, [])
-                    said.append(entry)
-                    del said[:-MAX_SHOWN]
+                key = self._key_for(wallet_id)
+                if key is not None:
+                    recorded = self._recorded.setdefault(key, set())
+                    recorded.add((entry.request_id, entry.decision, entry.said))
+                    differences = self._differences.setdefault(key, [])
+                    differences.append(entry)
+                    del differences[:-MAX_SHOWN]
             case _:
                 pass
 
     def _forget(self, wallet_id: bytes) -> None:
-        for kept in (self._kept, self._typed, self._known, self._said):
-            kept.pop(wallet_id, None)
+        for table in (self._records, self._parsed, self._recorded, self._differences):
+            table.pop(wallet_id, None)
 
-    # What there is.
+    # Queries.
 
     @property
     def drafts(self) -> dict[bytes, ShadowRecord]:
-        """The drafts by wallet id; under 32 zero bytes the one for all wallets without their own."""
-        return dict(self._kept)
+        """The drafts by wallet id. The default draft is under `NO_WALLET`."""
+        return dict(self._records)
 
     def said(self, wallet_id: bytes) -> tuple[ShadowSaid, ...]:
-        """The newest differences that the draft kept under this id made, oldest first."""
-        return tuple(self._said.get(wallet_id, ()))
+        """Return the recent differences of the draft stored under this wallet id, oldest first."""
+        return tuple(self._differences.get(wallet_id, ()))
 
     def count(self, wallet_id: bytes) -> int:
-        """How many differences there were in all."""
-        return len(self._known.get(wallet_id, ()))
+        """Return the total number of differences of the draft stored under this wallet id."""
+        return len(self._recorded.get(wallet_id, ()))
 
-    def _place(self, wallet_id: bytes) -> bytes | None:
-        return next((place for place in (wallet_id, NO_WALLET) if place in self._kept), None)
+    def _key_for(self, wallet_id: bytes) -> bytes | None:
+        return next((key for key in (wallet_id, NO_WALLET) if key in self._records), None)
 
     # Judging.
 
-    def look(self, request_id: bytes, wallet_id: bytes, said: Decision, facts: Facts) -> ShadowVerdict | None:
-        """What the draft says where that differs and is not on record yet; never raises."""
-        place = self._place(wallet_id)
-        if place is None:
+    def look(
+        self, request_id: bytes, wallet_id: bytes, active: Decision, facts: Facts
+    ) -> ShadowVerdict | None:
+        """Return the draft's verdict if it failed or differs from `active`, and is not yet recorded. Never raises."""
+        key = self._key_for(wallet_id)
+        if key is None:
             return None
-        word = self._word(place, said, facts)
-        if (request_id, int(word.decision), int(said)) in self._known.get(place, ()):
+        verdict = self._evaluate(key, active, facts)
+        if (request_id, int(verdict.decision), int(active)) in self._recorded.get(key, ()):
             return None
-        return word if word.decision is not said or word.note else None
+        return verdict if verdict.decision is not active or verdict.note else None
 
     def draft_for(self, wallet_id: bytes) -> Profile | None:
-        """The draft that judges a wallet's requests, if there is one that loads."""
-        place = self._place(wallet_id)
+        """Return the draft that applies to a wallet, or None if there is none or it does not load."""
+        key = self._key_for(wallet_id)
         try:
-            return None if place is None else self._draft(place)
+            return None if key is None else self._draft(key)
         except ValueError:
             return None
 
-    def _draft(self, place: bytes) -> Profile:
-        if place not in self._typed:
-            kept = self._kept[place]
-            lists = kept.payees if isinstance(kept, ShadowListsRecord) else NO_PAYEES
-            self._typed[place] = self._read(kept.text, kept.base, lists)
-        return self._typed[place]
+    def _draft(self, key: bytes) -> Profile:
+        if key not in self._parsed:
+            record = self._records[key]
+            lists = record.payees if isinstance(record, ShadowListsRecord) else NO_PAYEES
+            self._parsed[key] = self._read(record.text, record.base, lists)
+        return self._parsed[key]
 
-    def _word(self, place: bytes, said: Decision, facts: Facts) -> ShadowVerdict:
+    def _evaluate(self, key: bytes, active: Decision, facts: Facts) -> ShadowVerdict:
         try:
-            found = judge(self._draft(place), facts)
-            return ShadowVerdict(Decision(int(found.outcome)), said, found.codes[:MAX_CODES])
+            result = judge(self._draft(key), facts)
+            return ShadowVerdict(Decision(int(result.outcome)), active, result.codes[:MAX_CODES])
         except Exception as fault:
-            # The kind of the fault alone: its text may be anything.
+            # Record only the exception's type, since its text could contain anything.
             return ShadowVerdict(
-                Decision.REFUSE, said, (FAILED,), f"the draft failed ({type(fault).__name__})"
+                Decision.REFUSE, active, (FAILED,), f"the draft failed ({type(fault).__name__})"
             )

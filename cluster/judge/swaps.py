@@ -1,4 +1,4 @@
-"""A node's swaps. A start reads only those that are open; all others are found on the disk, for ever."""
+"""A node's swaps. Start-up replays only the open ones, and all others stay available in the record log."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from taproot.swaps import write_swap
 
 
 class SwapBook:
-    """See the module."""
+    """The terms and lockups of a node's swaps."""
 
     def __init__(self, chain: RecordLog) -> None:
-        self._chain = chain
+        self._log = chain
         self._recent: dict[bytes, list[tuple[bytes, Body]]] = {}
         self._open: dict[bytes, dict[bytes, SwapLocked]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         if isinstance(entry, SnapshotRecord):
             self._recent.clear()
         if isinstance(entry, SwapRecord | SwapLocked):
@@ -32,49 +32,61 @@ class SwapBook:
         if isinstance(entry, SwapRecord):
             self._recent.setdefault(swaps_mark(wallet_id), []).append((wallet_id, entry))
         if isinstance(entry, SwapLocked):
-            held = self._open.setdefault(wallet_id, {})
-            for hashed in entry.ended:
-                held.pop(hashed, None)
-            if entry.timeout >= held.get(entry.payment_hash, entry).timeout:
-                held[entry.payment_hash] = entry
+            open_swaps = self._open.setdefault(wallet_id, {})
+            for payment_hash in entry.ended:
+                open_swaps.pop(payment_hash, None)
+            if entry.timeout >= open_swaps.get(entry.payment_hash, entry).timeout:
+                open_swaps[entry.payment_hash] = entry
 
     def needs(self, entry: SwapRecord | SwapLocked, wallet_id: bytes) -> bool:
-        """Whether a start must read it."""
+        """Return True if start-up must replay this record, because it is the lockup of an open swap."""
         return self._open.get(wallet_id, {}).get(entry.payment_hash) == entry
 
     def open_of(self, wallet_id: bytes) -> dict[bytes, int]:
-        """As `Facts.open_swaps`."""
-        return {hashed: one.timeout for hashed, one in self._open.get(wallet_id, {}).items()}
+        """Return the timeout height of each of the wallet's open swaps by payment hash, for `Facts.open_swaps`."""
+        return {
+            payment_hash: lockup.timeout for payment_hash, lockup in self._open.get(wallet_id, {}).items()
+        }
 
     def lockups_for(self, spend: Spend) -> dict[bytes, tuple[frozenset[OutPoint], ...]]:
-        """As `Facts.lockups`."""
+        """Return the inputs of every signed lockup for each of the spend's payment hashes, for `Facts.lockups`."""
         return {
-            hashed: tuple(
-                frozenset(OutPoint(*coin) for coin in one.outpoints)
-                for _, one in self._marked(invoice_mark(hashed))
-                if isinstance(one, SwapLocked)
+            payment_hash: tuple(
+                frozenset(OutPoint(*coin) for coin in record.outpoints)
+                for _, record in self._find(invoice_mark(payment_hash))
+                if isinstance(record, SwapLocked)
             )
-            for hashed in {swap.invoice.payment_hash for _, swap in spend.swaps}
+            for payment_hash in {swap.invoice.payment_hash for _, swap in spend.swaps}
         }
 
     def terms_of(self, wallet_id: bytes) -> Iterator[bytes]:
-        """Of every swap of a wallet, the newest first."""
-        return (one.terms for _, one in self._marked(swaps_mark(wallet_id)) if isinstance(one, SwapRecord))
+        """Return the terms of every swap of a wallet, newest first."""
+        return (
+            record.terms for _, record in self._find(swaps_mark(wallet_id)) if isinstance(record, SwapRecord)
+        )
 
     def news_in(self, facts: Facts, wallet_id: bytes, at_ms: int, *, is_signed: bool) -> list[Body]:
-        """What of a spend's swaps is not written down yet."""
+        """Return the records about a spend's swaps that are not yet stored."""
         coins = tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in facts.spend.inputs)
-        news: list[Body] = []
+        records: list[Body] = []
         for _, swap in facts.spend.swaps:
-            hashed, terms = swap.invoice.payment_hash, write_swap(swap)
-            known = [one for whose, one in self._marked(invoice_mark(hashed)) if whose == wallet_id]
-            if terms not in (one.terms for one in known if isinstance(one, SwapRecord)):
-                news.append(SwapRecord(at_ms, hashed, terms))
-            locked = ((one.timeout, one.outpoints) for one in known if isinstance(one, SwapLocked))
+            payment_hash, terms = swap.invoice.payment_hash, write_swap(swap)
+            known = [
+                record
+                for record_wallet, record in self._find(invoice_mark(payment_hash))
+                if record_wallet == wallet_id
+            ]
+            if terms not in (record.terms for record in known if isinstance(record, SwapRecord)):
+                records.append(SwapRecord(at_ms, payment_hash, terms))
+            locked = (
+                (record.timeout, record.outpoints) for record in known if isinstance(record, SwapLocked)
+            )
             if is_signed and (swap.timeout, coins) not in locked:
-                news.append(SwapLocked(at_ms, hashed, swap.timeout, coins, tuple(sorted(ended_swaps(facts)))))
-        return news
+                records.append(
+                    SwapLocked(at_ms, payment_hash, swap.timeout, coins, tuple(sorted(ended_swaps(facts))))
+                )
+        return records
 
-    def _marked(self, mark: bytes) -> Iterator[tuple[bytes, Body]]:
+    def _find(self, mark: bytes) -> Iterator[tuple[bytes, Body]]:
         yield from reversed(self._recent.get(mark, []))
-        yield from ((record.wallet_id, read(record)) for record in self._chain.find(mark))
+        yield from ((record.wallet_id, read(record)) for record in self._log.find(mark))

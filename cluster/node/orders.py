@@ -83,7 +83,7 @@ class Orders:
                 raise
             gone(message, bad.code, turn)  # lateness is not misbehaviour, and others wait for a reply
             return
-        fault = self._fault_of(ticket, approvals, message.header.sender, holder, turn)
+        fault = self._nonce_fault(ticket, approvals, message.header.sender, holder, turn)
         stored = self._stored_signatures(ticket, approvals, signers)
         if stored is not None:
             self._send_psigs(ticket, stored, message.header.sender, turn)
@@ -155,7 +155,7 @@ class Orders:
             return None
         return ticket.signed.get(ticket.subject.session_id(signers))
 
-    def _fault_of(
+    def _nonce_fault(
         self, ticket: Ticket, approvals: tuple[Approval, ...], coordinator: bytes, holder: bytes, turn: Turn
     ) -> str | None:
         """Return the reason why this node has no usable nonces for the order, or None if it has them."""

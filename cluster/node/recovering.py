@@ -40,7 +40,7 @@ def records_again(
     try:
         wallets = every_wallet(read)
     except BackupError as error:
-        raise ConfigError(str(error)) from None
+        raise ConfigError(str(error), code="invalid-backup") from None
     vault = Vault(keys.secrets, keys.sealing_key())
     records = [
         note(RosterRecord(at_ms, read[0][0].roster)),
@@ -50,12 +50,15 @@ def records_again(
     for backup, wallet in wallets:
         charter = wallet.charter
         if charter.participant(entry.identity) is None:
-            raise ConfigError(f"node {entry.name} is not a member of wallet {charter.name}")
+            raise ConfigError(
+                f"node {entry.name} is not a member of wallet {charter.name}", code="not-a-member"
+            )
         try:
             vault.recover(charter, backup.recovery_data, known_keys(recovered))
         except (KeygenTrouble, ValueError) as error:
             raise ConfigError(
-                f"this seed phrase gives no share of wallet {charter.name} ({error}); check that it is this node's"
+                f"this seed phrase gives no share of wallet {charter.name} ({error}); check that it is this node's",
+                code="wrong-seed",
             ) from None
         recovered[charter.wallet_id] = wallet
         sealed = vault.seal(charter.wallet_id, backup.recovery_data, random(32))

@@ -1,1 +1,1 @@
-"""What nodes vouch for to each other: record chains, lives, clocks."""
+"""Mutual checks between nodes: heartbeats, rollback and clone detection, and clock confirmation."""

@@ -1,7 +1,8 @@
-"""How often what a peer asks is answered: each question once, each of its lives now and then, and few lives at a time.
+"""Rate limiting of peers' queries: each is answered once, at intervals per boot id, for a few boot ids at a
+time.
 
-A coordinator can repeat what a peer asked before, or in an earlier life, and a peer can ask without end. Neither must
-use up the answers that an honest peer's present question needs.
+A coordinator can replay a peer's old queries, even from earlier runs, and a peer can ask endlessly. Neither
+must use up the replies that an honest peer's current query needs.
 """
 
 from __future__ import annotations
@@ -11,40 +12,42 @@ from dataclasses import dataclass
 from cluster.messages.codec import Message
 
 LIVES_ANSWERED = 8
-"""So many lives (boot ids) of one peer are answered at a time, however often it starts."""
+"""The most boot ids of one peer that are answered within one interval."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Answer:
-    """The newest question of a life that was answered, and when, on the monotonic clock."""
+    """The last answered query of a boot id, and when it was answered on the monotonic clock."""
 
     attempt: int
     monotonic_ms: int
 
 
 class Answering:
-    """Which questions are due for an answer, and which are repeated or too many."""
+    """Decides which queries to answer, and which are replays or over the rate limit."""
 
     def __init__(self, every_ms: int) -> None:
-        """Answer one life once in this time (milliseconds)."""
+        """Answer each boot id at most once in `every_ms` milliseconds."""
         self._every_ms = every_ms
         self._answers: dict[bytes, dict[bytes, _Answer]] = {}
 
-    def due(self, asked: Message, attempt: int, now_ms: int) -> bool:
-        """Whether to answer this question, the life's `attempt`th; it counts as answered then."""
-        boot_id = asked.header.boot_id
-        lives = self._answers.setdefault(asked.header.sender, {})  # the one answered last stands last
-        answer = lives.get(boot_id)
+    def due(self, query: Message, attempt: int, now_ms: int) -> bool:
+        """Return True if this query should be answered, and then count it as answered."""
+        boot_id = query.header.boot_id
+        by_boot = self._answers.setdefault(query.header.sender, {})  # ordered by time of the last answer
+        answer = by_boot.get(boot_id)
         if answer is None:
-            free = len(lives) < LIVES_ANSWERED or self._rested(next(iter(lives.values())), now_ms)
+            allowed = len(by_boot) < LIVES_ANSWERED or self._interval_passed(
+                next(iter(by_boot.values())), now_ms
+            )
         else:
-            free = attempt > answer.attempt and self._rested(answer, now_ms)
-        if free:
-            lives.pop(boot_id, None)
-            lives[boot_id] = _Answer(attempt, now_ms)
-            if len(lives) > LIVES_ANSWERED:
-                del lives[next(iter(lives))]
-        return free
+            allowed = attempt > answer.attempt and self._interval_passed(answer, now_ms)
+        if allowed:
+            by_boot.pop(boot_id, None)
+            by_boot[boot_id] = _Answer(attempt, now_ms)
+            if len(by_boot) > LIVES_ANSWERED:
+                del by_boot[next(iter(by_boot))]
+        return allowed
 
-    def _rested(self, answer: _Answer, now_ms: int) -> bool:
+    def _interval_passed(self, answer: _Answer, now_ms: int) -> bool:
         return now_ms - answer.monotonic_ms >= self._every_ms

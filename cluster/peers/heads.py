@@ -1,8 +1,9 @@
-"""The head of this node's own record chain: is it the newest, or was an older disk put back?
+"""Rollback detection: checks that this node's record log is the latest and not an older copy.
 
-Each start asks. An intact anchor answers for the chain, and else min(t, n-1) peers of each wallet do, over this boot
-id: they hand back what this node itself signed, so that an evil peer can withhold, never forge. Until then the node
-approves nothing; a statement of its own beyond or beside its chain puts it into quarantine until its owner ends it.
+The check runs at every start. An intact anchor can confirm the log. Otherwise min(t, n-1) peers of each wallet
+must reply to this boot id. They return statements that this node itself signed, so a malicious peer can
+withhold evidence but not forge it. The node approves nothing until the check passes. If one of its statements
+is not part of its log, it is quarantined until its owner intervenes.
 """
 
 from __future__ import annotations
@@ -30,47 +31,49 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 ROLLBACK = "rollback"
-"""This node's chain lost records: it refuses everything until its owner ends the quarantine."""
+"""The code for a log that was rolled back. The node refuses everything until its owner ends the quarantine."""
 
 UNPROVEN = "rollback-unproven"
-"""Nobody has vouched yet, since this start, that the chain is the newest."""
+"""The code for a log that neither the anchor nor enough peers have confirmed since this start."""
 
 ANCHOR_SILENT = "anchor-silent"
-"""There should be an anchor, and it is missing, damaged or another node's."""
+"""The alarm code for a configured anchor that is missing, damaged or another node's."""
 
 ASK_EVERY_MS = 5_000
-"""How often a node asks until enough have answered."""
+"""How often a node repeats its query until enough peers have replied."""
 
 ANSWER_EVERY_MS = 2_500
-"""How often one life of a node is answered at most."""
+"""The shortest interval between replies to one boot id of a peer."""
 
 OBJECTION_MS = 2_000
-"""How long peers may object to a chain that its anchor vouches for: the anchor may have been put back with it."""
+"""How long peers can object to a log that its anchor confirms, since both may have been restored together."""
 
 REBUILT_MS = 10_000
-"""How long a recovered node waits to hear of its earlier life: its budgets are exhausted anyway."""
+"""How long a restored node waits to learn of its earlier lineages. Its budgets are exhausted in any case."""
 
 _FIRST_SECOND = 1_700_000_000
-"""A lineage has 31 bits, so it counts seconds from here."""
+"""The Unix time from which lineages count seconds, so that they fit in 31 bits."""
 
 _LAST_BY_CLOCK = 2_000_000_000
-"""The year 2087. A clock that says more leaves room for the lineages that follow."""
+"""The cap on a lineage derived from the clock (the year 2087), which leaves numbers for later lineages."""
 
-_CARRIED = frozenset({Kind.HEAD_ASK, Kind.HEAD_SAID})
+_RELAYED_KINDS = frozenset({Kind.HEAD_ASK, Kind.HEAD_SAID})
 
 
 PEER_HEAD = "peer-head"
-"""The kind of those records that count as no deed: what only notes others must move nobody to note it."""
+"""The record kind excluded from `deeds`, so that storing a peer's head does not make peers store ours in turn."""
 
 
 def lineage_at(wall_ms: int) -> int:
-    """The least number of a lineage that begins at this time; never below its minute, which older releases count."""
+    """Return the lowest number for a lineage that starts now. It is at least the minute count that older
+    releases use.
+    """
     return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
 
 @dataclass(slots=True)
-class _Asking:
-    """What this life has heard of its own past."""
+class _QueryState:
+    """The progress of this run's query to its peers."""
 
     began_ms: int | None = None
     asked_ms: int | None = None
@@ -80,7 +83,7 @@ class _Asking:
 
 
 class HeadHandler:
-    """Proves this node's own head after a start, answers the others, and keeps the quarantine."""
+    """Checks this node's log for a rollback after a start, answers its peers' checks, and manages the quarantine."""
 
     def __init__(
         self,
@@ -100,13 +103,13 @@ class HeadHandler:
         self._wallets = wallets
         self._beats = beats
         self._anchored = anchored
-        self._chain = chain
-        self._asking = _Asking()
+        self._log = chain
+        self._query = _QueryState()
         self._answering = Answering(ANSWER_EVERY_MS)
         self._started = False
         self._rebuilt = False
         self._vouched = False
-        self._known: tuple[bool, int, bool, bool] = (False, 0, False, False)
+        self._last_status: tuple[bool, int, bool, bool] = (False, 0, False, False)
         self.deeds = 0
         self.lineage = 0
         self.quarantine: QuarantineRecord | None = None
@@ -114,14 +117,15 @@ class HeadHandler:
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Take one of the node's records into account."""
+        """Apply one record to the state, live or during replay."""
         match entry:
             case QuarantineRecord():
                 self.quarantine = entry
             case BootRecord():
                 self._started = True
             case RecoveredRecord(confirmed=False) if not self._started:
-                # Made anew from words. One that follows a whole chain, of a state store, is about budgets alone.
+                # Restored from the seed phrase. After a complete log from a state store, this record affects
+                # only budgets.
                 self._rebuilt = True
             case SnapshotRecord(deeds=deeds):
                 self.deeds = deeds
@@ -131,28 +135,29 @@ class HeadHandler:
                 pass
 
     def grow(self, records: Iterable[Record]) -> None:
-        """The chain has grown by these records."""
+        """Count newly appended records towards `deeds`."""
         self.deeds += sum(record.kind != PEER_HEAD for record in records)
 
-    def _passed(self, head: Head) -> bool:
-        """Whether this chain came through a head that this node signed."""
-        return self._chain.hash_at(head.height) == head.hash
+    def _contains(self, head: Head) -> bool:
+        """Return True if the log once had this head."""
+        return self._log.hash_at(head.height) == head.hash
 
     def start(self, turn: Turn) -> None:
-        """The first look at the anchor, before anything is said."""
+        """Compare the log with the anchor, before any message is sent."""
         head, lineage, fault = self._anchored.head, self._anchored.lineage, self._anchored.fault
         if fault and fault != NO_ANCHOR.fault:
-            text = f"the anchor vouches for nothing ({fault}): the peers must"
+            text = f"the anchor cannot confirm this node's record log ({fault}), so its peers must"
             turn.notify(Notice(self._me, "", text, ANCHOR_SILENT))
         if head is None or lineage < self.lineage:
-            self._anchored = replace(self._anchored, head=None)  # of a lineage that its owner has ended
-        elif self.quarantine is None and (lineage > self.lineage or not self._passed(head)):
-            self._shut(lineage, head.height, NO_ID, None, turn)
+            # the anchor is absent or from an ended lineage
+            self._anchored = replace(self._anchored, head=None)
+        elif self.quarantine is None and (lineage > self.lineage or not self._contains(head)):
+            self._start_quarantine(lineage, head.height, NO_ID, None, turn)
 
-    # What it means for signing.
+    # Effects on signing.
 
     def held(self, wallet_id: bytes) -> Judgement | None:
-        """The judgement on every request of a wallet while this chain may not be the newest; None once it is."""
+        """Return the judgement that overrides the policy while a rollback is possible, or None once it is ruled out."""
         if self.quarantine is not None:
             return Judgement.refusal((ROLLBACK,), NO_ID)
         if self._rebuilt or not self._proven([self._wallets[wallet_id]]):
@@ -161,54 +166,54 @@ class HeadHandler:
 
     @property
     def settled(self) -> bool:
-        """Whether the chain may be vouched for: by the anchor that is written from here on, and to others."""
+        """True if a rollback is ruled out for all wallets, so the log's head may be written to the anchor."""
         return self.quarantine is None and not self._rebuilt and self._proven(list(self._wallets.values()))
 
     @property
     def anchor_fault(self) -> str:
-        """Why the anchor vouched for nothing at this start; "" where it did."""
+        """The reason why the anchor could not confirm the log at this start, or "" if it could."""
         return self._anchored.fault
 
     @property
     def speaks(self) -> bool:
-        """Whether heartbeats are said: a recovered node first learns which lineage it is."""
+        """True if this node may state its log head to others. A restored node must first determine its lineage."""
         return not self._rebuilt
 
     def moved(self) -> bool:
-        """Whether anything that `held` rests on has changed since this was asked last."""
-        known = (self.quarantine is not None, len(self._asking.answered), self._vouched, self._rebuilt)
-        moved, self._known = known != self._known, known
+        """Return True if the state that `held` depends on has changed since the last call."""
+        status = (self.quarantine is not None, len(self._query.answered), self._vouched, self._rebuilt)
+        moved, self._last_status = status != self._last_status, status
         return moved
 
     def missing(self) -> int:
-        """How many more peers must answer before everything may be signed."""
+        """Return how many more peers must reply before every wallet can sign."""
         if not self._wallets:
-            return 0 if self._asking.answered or len(self._roster.nodes) == 1 else 1
-        return max(self._lacks(wallet) for wallet in self._wallets.values())
+            return 0 if self._query.answered or len(self._roster.nodes) == 1 else 1
+        return max(self._replies_needed(wallet) for wallet in self._wallets.values())
 
     def silent(self) -> tuple[bytes, ...]:
-        """The members of its wallets that have not answered since this start."""
+        """Return the peers that have not replied since this start."""
         members = {member.identity for wallet in self._wallets.values() for member in wallet.charter.members}
         asked = members or {node.identity for node in self._roster.nodes}
-        return tuple(sorted(asked - {self._me} - self._asking.answered))
+        return tuple(sorted(asked - {self._me} - self._query.answered))
 
     def _proven(self, wallets: list[Wallet]) -> bool:
         if self._vouched:
             return True
         if not wallets:
             return self.missing() <= 0
-        return all(self._lacks(wallet) <= 0 for wallet in wallets)
+        return all(self._replies_needed(wallet) <= 0 for wallet in wallets)
 
-    def _lacks(self, wallet: Wallet) -> int:
+    def _replies_needed(self, wallet: Wallet) -> int:
         members = [member.identity for member in wallet.charter.members]
         needed = min(wallet.charter.t, len(members) - 1)
-        return needed - len(self._asking.answered.intersection(members))
+        return needed - len(self._query.answered.intersection(members))
 
-    # Letters.
+    # Messages.
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """What the coordinator carries: another node's question, or its answer to this one."""
-        inner = open_carried(message.body, _CARRIED, "about a head")
+        """Handle a relayed log head query or reply from another node."""
+        inner = open_carried(message.body, _RELAYED_KINDS, "about a head")
         check_peer(inner, self._me, self._roster, "head-stranger")
         if isinstance(inner.body, HeadSaid):
             self._receive(inner.header.sender, inner.body, turn)
@@ -218,125 +223,137 @@ class HeadHandler:
                 self._answer(inner.header.sender, inner.header.boot_id, turn)
 
     def _answer(self, asker: bytes, boot_id: bytes, turn: Turn) -> None:
-        known = self._beats.peers[asker].lives.statements
-        said = HeadSaid(asker, boot_id, tuple(statement.letter for statement in known))
+        statements = self._beats.peers[asker].lives.statements
+        reply = HeadSaid(asker, boot_id, tuple(statement.letter for statement in statements))
         for coordinator in turn.coordinators:
-            turn.send(Kind.HEAD_SAID, coordinator, said)
+            turn.send(Kind.HEAD_SAID, coordinator, reply)
 
-    def _receive(self, peer: bytes, said: HeadSaid, turn: Turn) -> None:
-        """An answer to another node, or to an earlier life of this one, says nothing here."""
-        if (said.asker, said.asker_boot_id) != (self._me, self._boot_id):
+    def _receive(self, peer: bytes, reply: HeadSaid, turn: Turn) -> None:
+        """Check the statements in a peer's reply. A reply to another node or an earlier run is ignored."""
+        if (reply.asker, reply.asker_boot_id) != (self._me, self._boot_id):
             return
-        for signed in said.statements:
+        for signed in reply.statements:
             self.handed_back(peer, signed, turn)
-        self._asking.answered.add(peer)
+        self._query.answered.add(peer)
 
     def handed_back(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
-        """A peer hands back what this node once said of its chain."""
+        """Check the log against one of this node's own statements, as returned by a peer."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
-            raise BadMessage("head-stranger", "it hands back a letter that this node did not write")
+            raise BadMessage("head-stranger", "the returned statement was not signed by this node")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
     def stand_alone(self, turn: Turn) -> None:
-        """An offline node can ask no peer: it goes by what its bundle handed back, and by its anchor if it has one."""
+        """Finish the check on an air-gapped signer, which has only its bundle's statements and its anchor, if any."""
         if self._rebuilt:
-            self._go_on(turn)
+            self._start_lineage(turn)
         elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
             self._vouched = True
 
     def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedMessage, turn: Turn) -> None:
-        """A statement of an earlier lineage is settled; one of this lineage must lie on the chain."""
-        self._asking.seen_lineage = max(self._asking.seen_lineage, lineage)
+        """Start a quarantine unless the statement is from an earlier lineage or its head is in the log."""
+        self._query.seen_lineage = max(self._query.seen_lineage, lineage)
         if self._rebuilt or self.quarantine is not None or lineage < self.lineage:
             return
-        if lineage > self.lineage or not self._passed(head):
-            self._shut(lineage, head.height, peer, signed, turn)
+        if lineage > self.lineage or not self._contains(head):
+            self._start_quarantine(lineage, head.height, peer, signed, turn)
 
-    def _shut(self, lineage: int, height: int, by: bytes, signed: SignedMessage | None, turn: Turn) -> None:
-        """Into quarantine, from this step on."""
-        here = self.trail_height(turn)
-        turn.store(QuarantineRecord(turn.now.wall_ms, self.lineage, here, lineage, height, by, signed))
+    def _start_quarantine(
+        self, lineage: int, height: int, by: bytes, signed: SignedMessage | None, turn: Turn
+    ) -> None:
+        """Store a quarantine record and alert the owner."""
+        own_height = self.trail_height(turn)
+        turn.store(QuarantineRecord(turn.now.wall_ms, self.lineage, own_height, lineage, height, by, signed))
         who = "its anchor" if by == NO_ID else self._roster.name_of(by)
-        text = f"this node's records end at {here}, and {who} knows of {height}: an older copy, so nothing is signed"
+        text = (
+            f"rollback detected: this node's log ends at record {own_height}, but {who} has seen record {height}; "
+            "signing is stopped"
+        )
         turn.notify(Notice(self._me, "", text, ROLLBACK))
 
-    def damaged(self, what: str, turn: Turn) -> None:
-        """Something that no start read was altered on the disk: this chain vouches for nothing any more."""
+    def damaged(self, description: str, turn: Turn) -> None:
+        """Start a quarantine because a stored record that start-up does not read was found to be altered."""
         if self.quarantine is None:
-            here = self.trail_height(turn)
+            own_height = self.trail_height(turn)
             turn.store(
-                QuarantineRecord(turn.now.wall_ms, self.lineage, here, self.lineage, here, self._me, None)
+                QuarantineRecord(
+                    turn.now.wall_ms, self.lineage, own_height, self.lineage, own_height, self._me, None
+                )
             )
-        turn.notify(Notice(self._me, "", f"{what}: nothing is signed", ROLLBACK))
+        turn.notify(Notice(self._me, "", f"{description}; signing is stopped", ROLLBACK))
 
     @staticmethod
     def trail_height(turn: Turn) -> int:
-        """Where the chain ends, the records of this step not counted."""
+        """Return the height of the log without the records of this step."""
         return turn.head.height - len(turn.stored)
 
-    # Time, and the owner.
+    # Timers and owner commands.
 
     def tick(self, turn: Turn) -> None:
-        """Ask until enough have answered; let an intact anchor count once nobody objected."""
-        asking, now_ms = self._asking, turn.now.monotonic_ms
-        if asking.began_ms is None:
-            asking.began_ms = now_ms
-        waited_ms = now_ms - asking.began_ms
+        """Repeat the query until enough peers have replied, and accept an intact anchor once no peer has
+        objected in time.
+        """
+        query, now_ms = self._query, turn.now.monotonic_ms
+        if query.began_ms is None:
+            query.began_ms = now_ms
+        waited_ms = now_ms - query.began_ms
         if self._rebuilt and (self._enough() or waited_ms >= REBUILT_MS):
-            self._go_on(turn)
+            self._start_lineage(turn)
         if self._anchored.head is not None and self.quarantine is None and waited_ms >= OBJECTION_MS:
             self._vouched = True
-        if self._enough() or (asking.asked_ms is not None and now_ms - asking.asked_ms < ASK_EVERY_MS):
+        if self._enough() or (query.asked_ms is not None and now_ms - query.asked_ms < ASK_EVERY_MS):
             return
-        asking.asked_ms = now_ms
-        asking.attempts += 1
+        query.asked_ms = now_ms
+        query.attempts += 1
         for coordinator in turn.coordinators:
-            turn.send(Kind.HEAD_ASK, coordinator, HeadAsk(asking.attempts))
+            turn.send(Kind.HEAD_ASK, coordinator, HeadAsk(query.attempts))
 
     def _enough(self) -> bool:
-        """Whether so many have answered that no more need be asked, whatever an anchor says."""
+        """Return True if enough peers have replied, regardless of the anchor."""
         return self.missing() <= 0
 
     def due(self) -> int | None:
-        """When to come again, on the monotonic clock."""
-        asking = self._asking
-        if asking.began_ms is None or asking.asked_ms is None:
+        """Return the next deadline on the monotonic clock, or None."""
+        query = self._query
+        if query.began_ms is None or query.asked_ms is None:
             return None
-        waits = [] if self._enough() else [asking.asked_ms + ASK_EVERY_MS]
+        waits = [] if self._enough() else [query.asked_ms + ASK_EVERY_MS]
         if self._anchored.head is not None and not self._vouched and self.quarantine is None:
-            waits.append(asking.began_ms + OBJECTION_MS)
+            waits.append(query.began_ms + OBJECTION_MS)
         if self._rebuilt:
-            waits.append(asking.began_ms + REBUILT_MS)
+            waits.append(query.began_ms + REBUILT_MS)
         return min(waits, default=None)
 
     def end(self, peer: bytes, turn: Turn) -> None:
-        """The owner accepts what may be lost here, so budgets count as exhausted; or settles what is doubted of a peer.
+        """Accept a possible rollback of this node, which exhausts its budgets, or trust `peer` again if one is
+        given.
 
-        ValueError where nothing is in question.
+        Raises ValueError if there is nothing to accept.
         """
         if peer != NO_ID:
             self._beats.trust(peer, turn)
             return
         if self.settled:
-            raise ValueError("this node's records are in no question")
-        self._go_on(turn)
+            raise ValueError("this node is not in quarantine, and its record log is confirmed")
+        self._start_lineage(turn)
 
-    def _exhaust(self, turn: Turn) -> None:
-        """What was spent until now may be among what was lost."""
+    def _exhaust_budgets(self, turn: Turn) -> None:
+        """Mark all budgets as used up, since the lost records may include spends."""
         at_ms = max(turn.now.wall_ms, self._judge.budget_time(turn.now))
         entry = RecoveredRecord(at_ms, confirmed=not self._judge.clock_in_doubt)
         turn.store(entry)
 
-    def _go_on(self, turn: Turn) -> None:
-        """Another lineage begins, with its budgets exhausted: what was said in earlier ones binds this chain no more.
+    def _start_lineage(self, turn: Turn) -> None:
+        """Start a new lineage with exhausted budgets. Statements from earlier lineages no longer apply.
 
-        Of a recovered node too: its disk may be an old copy of its first seconds, whose budgets had begun to fill.
+        This holds for a restored node too, whose disk may be a copy from just after the restore, when its
+        budgets had begun to refill.
         """
-        self._exhaust(turn)
+        self._exhaust_budgets(turn)
         seen = 0 if self.quarantine is None else self.quarantine.seen_lineage
-        lineage = max(self.lineage, self._asking.seen_lineage, seen) + 1
-        # There may have been further ones, hidden from here or from the peers heard; none of those was this second.
+        lineage = max(self.lineage, self._query.seen_lineage, seen) + 1
+        # Other lineages may be unknown to this node and the peers that replied, but none of them began in this
+        # second.
         lineage = max(lineage, lineage_at(turn.now.wall_ms))
         turn.store(LineageRecord(turn.now.wall_ms, lineage))
         turn.lineage = self.lineage

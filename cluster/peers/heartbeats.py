@@ -1,7 +1,7 @@
-"""Heartbeats: every node says signed where it stands, and looks for what a coordinator hides or an old disk forgot.
+"""Heartbeats, with which nodes detect a peer that is hidden by a coordinator, rolled back or cloned.
 
-A heartbeat of a peer counts as fresh only where it echoes one of ours of the last minute; so letters that were kept
-back or repeated keep nobody alive. Nothing here ever waits for anybody: signing goes on meanwhile.
+A peer's heartbeat is fresh only if it echoes one that this node sent in the last minute, so delayed or replayed
+messages cannot make a peer seem alive. Signing never waits for heartbeats.
 """
 
 from __future__ import annotations
@@ -25,36 +25,36 @@ from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 
 PEER_HIDDEN = "peer-hidden"
-"""A peer that was there is heard no more, though a coordinator is."""
+"""The alarm code for a peer whose heartbeats have stopped while a coordinator is still reachable."""
 
 CLOCK_WRONG = "clock-wrong"
-"""This node's clock is so wrong that no letters count."""
+"""The alarm code for a local clock that is so far off that messages are rejected."""
 
 HIDDEN_AFTER_MS = 60_000
-"""How long no fresh heartbeat of a peer must have come before that is an alarm."""
+"""How long a peer must go without a fresh heartbeat before an alarm is raised."""
 
 LOOK_EVERY_MS = 1_000
-"""Whether an alarm is due is looked at this often, and not with every letter."""
+"""How often alarms are checked, instead of at every message."""
 
 LINK_LOST_MS = 15_000
-"""Nothing heard of any coordinator for this long: the own line is down, and nobody is blamed."""
+"""After this long without any coordinator, the local connection is assumed to be down and no peer is blamed."""
 
 KEEP_EVERY_MS = 30_000
-"""How often at most the peers' heads are written down without a signature."""
+"""The shortest interval for storing peers' log heads, except when signing."""
 
 KEEP_BYTES = 1024
-"""How much of one peer is written down in that time: a larger letter of it makes it wait as much longer."""
+"""The bytes stored per peer in that interval. A larger message lengthens the peer's interval in proportion."""
 
 REMEMBERED_BEATS = 64
-"""How many of this node's own heartbeats can be told from their echoes."""
+"""The number of this node's recent heartbeats that it can recognise in echoes."""
 
 MAX_SETTLED = 8
-"""So often in one run a peer's new lineage ends by itself what is doubted of it: a liar must not fill the disk."""
+"""How often per run a peer's new lineage restores trust in it, so that a malicious peer cannot fill the disk."""
 
 
 @dataclass(slots=True)
 class Peer:
-    """What is known of another node: its newest heartbeat, when the last fresh one was, and what is doubted."""
+    """The state of another node: its latest heartbeat, the time of its last fresh one, and any proof against it."""
 
     lives: Lives
     beat: Heartbeat | None = None
@@ -71,7 +71,7 @@ class Peer:
 
 
 class BeatHandler:
-    """Says this node's heartbeats, hears those of the others, and knows whose approvals are not to be trusted."""
+    """Sends this node's heartbeats, checks its peers', and tracks which peers must not be signed with."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -79,23 +79,23 @@ class BeatHandler:
         self._judge = judge
         self._wallets = wallets
         self.peers = {entry.identity: Peer(Lives()) for entry in roster.nodes if entry.identity != me}
-        self._said: dict[bytes, tuple[int, int]] = {}
+        self._sent: dict[bytes, tuple[int, int]] = {}
         self._beats = 0
         self.clocks = OtherClocks()
-        self._clock_told = False
+        self._clock_alarm_raised = False
         self._looked_at_ms: int | None = None
         self._linked_ms: int | None = None
-        self._link_heard_ms: int | None = None
-        self._kept_ms: int | None = None
+        self._last_contact_ms: int | None = None
+        self._stored_at_ms: int | None = None
 
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Take one of the node's records into account; `settle` follows the last."""
+        """Apply one record to the state. Call `settle` after the replay."""
         match entry:
             case PeerHeads(heads=heads):
                 for head in heads:
-                    self._hold(head)
+                    self._update_head(head)
             case PeerDoubted():
                 peer = self.peers.get(entry.node)
                 if peer is not None:
@@ -106,36 +106,36 @@ class BeatHandler:
                 pass
 
     def needs(self, entry: PeerHeads) -> bool:
-        """Whether a start must read it: no later one says more of a peer, nor did when its owner settled a doubt."""
+        """Return True if the record has a peer's latest stored head, or its head when it was last trusted again."""
         peers = ((self.peers.get(head.node), head) for head in entry.heads)
         return any(peer is not None and head in {peer.kept, peer.trusted} for peer, head in peers)
 
-    def _relive(self, peer: Peer, message: SignedMessage) -> None:
+    def _replay_statement(self, peer: Peer, message: SignedMessage) -> None:
         peer.lives.take(read_statement(message, self._roster.cluster_id), beat=0)
 
     def settle(self) -> None:
-        """All records are read: what peers were known to have said is what their next letters are held against."""
+        """Load the stored statements of peers after the replay, to check their next messages against."""
         for peer in self.peers.values():
             messages = [] if peer.kept is None else [peer.kept.letter]
             doubted = () if peer.doubt is None else (peer.doubt.newer, peer.doubt.older)
             for message in (*messages, *doubted):
-                self._relive(peer, message)
+                self._replay_statement(peer, message)
 
-    def _hold(self, head: PeerHead) -> None:
+    def _update_head(self, head: PeerHead) -> None:
         peer = self.peers.get(head.node)
         if peer is not None and (
             peer.kept is None or (peer.kept.lineage, peer.kept.height) < (head.lineage, head.height)
         ):
             peer.kept = head
 
-    # Speaking.
+    # Sending.
 
     def send(self, deeds: int, turn: Turn, tip: tuple[int, bytes] = (0, bytes(32))) -> None:
-        """Say a heartbeat to each coordinator; now and then, write down how far the others have come.
+        """Send a heartbeat to each coordinator, and periodically store the peers' log heads.
 
-        `tip` is the newest block that this node knows of: its height and hash.
+        `tip` is the height and hash of the latest block that this node knows.
         """
-        self._keep_heads(turn)
+        self._store_changed_heads(turn)
         self._beats += 1
         beat = Heartbeat(
             lineage=turn.lineage,
@@ -150,9 +150,9 @@ class BeatHandler:
         )
         for coordinator in turn.coordinators:
             outgoing = turn.send(Kind.HEARTBEAT, coordinator, beat)
-            self._said[_tag(outgoing.signature)] = (self._beats, turn.now.monotonic_ms)
-        while len(self._said) > REMEMBERED_BEATS:
-            self._said.pop(next(iter(self._said)))
+            self._sent[_tag(outgoing.signature)] = (self._beats, turn.now.monotonic_ms)
+        while len(self._sent) > REMEMBERED_BEATS:
+            self._sent.pop(next(iter(self._sent)))
 
     def _of_wallet(self, wallet_id: bytes) -> WalletBeat:
         frozen = bool(self._judge.frozen(wallet_id))
@@ -162,61 +162,68 @@ class BeatHandler:
         peer = self.peers.get(node)
         return b"" if peer is None else peer.tag
 
-    def _keep_heads(self, turn: Turn) -> None:
-        """Only where a peer did something: else two nodes that note each other's notes would never rest.
+    def _store_changed_heads(self, turn: Turn) -> None:
+        """Store the heads of the peers whose `deeds` changed, since two nodes would otherwise record each other
+        for ever.
 
-        And not at a liar's pace: a peer that fills its heartbeats up is written down as much less often.
+        A peer that pads its heartbeats is stored correspondingly less often.
         """
         now_ms = turn.now.monotonic_ms
-        if self._kept_ms is not None and now_ms - self._kept_ms < KEEP_EVERY_MS:
+        if self._stored_at_ms is not None and now_ms - self._stored_at_ms < KEEP_EVERY_MS:
             return
-        self._kept_ms = now_ms
-        news = []
+        self._stored_at_ms = now_ms
+        changed = []
         for peer in self.peers.values():
             furthest = next(iter(peer.lives.statements), None)
-            noted = None if peer.kept is None else peer.kept.deeds
-            if furthest is not None and furthest.deeds not in {None, noted} and peer.rests_until_ms <= now_ms:
-                news.append(furthest)
+            stored_deeds = None if peer.kept is None else peer.kept.deeds
+            if (
+                furthest is not None
+                and furthest.deeds not in {None, stored_deeds}
+                and peer.rests_until_ms <= now_ms
+            ):
+                changed.append(furthest)
                 peer.rests_until_ms = now_ms + KEEP_EVERY_MS * -(-len(furthest.letter.letter) // KEEP_BYTES)
-        self._note(news, turn)
+        self._store_heads(changed, turn)
 
     def keep(self, cosigners: Iterable[Statement], turn: Turn) -> None:
-        """In the step of a partial signature: how far those have come with whom it is made."""
+        """Store the log heads of the co-signers, in the same step as a partial signature."""
         best = []
-        for said in cosigners:
-            peer = self.peers.get(said.node)
+        for statement in cosigners:
+            peer = self.peers.get(statement.node)
             if peer is not None:
-                best.append(max((said, *peer.lives.statements), key=lambda known: known.place))
-        self._note(best, turn)
+                best.append(max((statement, *peer.lives.statements), key=lambda known: known.place))
+        self._store_heads(best, turn)
 
-    def _note(self, statements: Iterable[Statement], turn: Turn) -> None:
+    def _store_heads(self, statements: Iterable[Statement], turn: Turn) -> None:
         heads = []
-        for said in statements:
-            head = PeerHead(said.node, said.lineage, said.height, said.deeds or 0, said.letter)
-            kept = self.peers[said.node].kept
-            if kept is None or (kept.lineage, kept.height) < (head.lineage, head.height):
+        for statement in statements:
+            head = PeerHead(
+                statement.node, statement.lineage, statement.height, statement.deeds or 0, statement.letter
+            )
+            stored = self.peers[statement.node].kept
+            if stored is None or (stored.lineage, stored.height) < (head.lineage, head.height):
                 heads.append(head)
         if heads:
             turn.store(PeerHeads(turn.now.wall_ms, tuple(heads)))
 
-    # Hearing.
+    # Receiving.
 
     def heard_coordinator(self, turn: Turn) -> None:
-        """A coordinator spoke: this node's own line is up."""
+        """Note a message from a coordinator, which shows that the local connection is up."""
         now_ms = turn.now.monotonic_ms
-        if self._link_heard_ms is None or now_ms - self._link_heard_ms > LINK_LOST_MS:
+        if self._last_contact_ms is None or now_ms - self._last_contact_ms > LINK_LOST_MS:
             self._linked_ms = now_ms
-        self._link_heard_ms = now_ms
+        self._last_contact_ms = now_ms
 
     def receive(self, beats: Beats, turn: Turn) -> None:
-        """What a coordinator carries: heartbeats of other nodes; BadMessage when one is not genuine."""
+        """Handle relayed heartbeats of other nodes. Raises BadMessage if one is invalid."""
         for signed in beats.beats:
             message = open_inner(signed, Kind.HEARTBEAT)
             if message.header.cluster_id != self._roster.cluster_id:
-                raise BadMessage("letter-cluster", "it is about another cluster")
+                raise BadMessage("letter-cluster", "the heartbeat belongs to another cluster")
             peer = self.peers.get(message.header.sender)
             if peer is None:
-                raise BadMessage("beat-stranger", "it is not from another node of the roster")
+                raise BadMessage("beat-stranger", "the heartbeat is not from another node in the roster")
             self._beat(peer, message, turn)
 
     def _beat(self, peer: Peer, message: Message, turn: Turn) -> None:
@@ -225,12 +232,13 @@ class BeatHandler:
         if header.boot_id == peer.boot_id and header.sequence <= peer.sequence:
             return
         echo, echoed_ms = self._echoed(body)
-        # Only the present life echoes what was said last; and it stands above the others, as each start makes a record.
+        # Only the peer's current run can echo our latest heartbeat. Its log is also the longest, since each
+        # start adds a record.
         fresher = echo > 0 and (peer.fresh_ms is None or echoed_ms > peer.fresh_ms)
-        further = peer.beat is None or _place(body) > _place(peer.beat)
-        self._take(message, echo, turn)
+        further = peer.beat is None or _position(body) > _position(peer.beat)
+        self._check_statement(message, echo, turn)
         if header.boot_id != peer.boot_id and not (fresher or further):
-            return  # an earlier life's, kept back: it speaks no more
+            return  # a delayed heartbeat from an earlier run
         peer.beat, peer.boot_id, peer.sequence = body, header.boot_id, header.sequence
         peer.tag = _tag(message.signed.signature)
         if echo:
@@ -238,32 +246,33 @@ class BeatHandler:
             self.clocks.receive(header.sender, body.clock_ms, turn.now)
 
     def _echoed(self, beat: Heartbeat) -> tuple[int, int]:
-        """Which of this node's heartbeats a peer had heard, and when that was said; zeros for none that is known."""
+        """Return the number and send time of the local heartbeat that `beat` echoes, or zeros if it is unknown."""
         mine = [i for i, entry in enumerate(self._roster.nodes) if entry.identity == self._me]
         tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
-        return self._said.get(tag, (0, 0))
+        return self._sent.get(tag, (0, 0))
 
     def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
-        """Take the verdicts of an order into account; the node (identity key) not to be signed with, or none.
+        """Check an order's verdicts, and return the identity key of a node not to sign with, or empty bytes.
 
-        A verdict from below what another life of its maker has said proves nothing, as it may only be late; but its
-        nonces are gone then, or records are, and a coordinator that hides heartbeats hides which. Each visit to an
-        `offline` node is a life, and what it has signed comes back in any order.
+        A verdict that is behind another run of its sender may merely be late, and proves nothing. But then
+        either its nonces or the sender's records are gone, and a coordinator that withholds heartbeats can hide
+        which, so it is refused. `offline` nodes are exempt, because each round trip is a run of its own and
+        their answers arrive in any order.
         """
         for message in messages:
             node = message.header.sender
             peer, statement = self.peers.get(node), statement_of(message)
             if peer is None or statement is None:
                 continue
-            self._take(message, 0, turn)
+            self._check_statement(message, 0, turn)
             if peer.doubt is not None or (node not in offline and peer.lives.outdone(statement)):
                 return node
         return b""
 
-    def _take(self, message: Message, echo: int, turn: Turn) -> None:
+    def _check_statement(self, message: Message, echo: int, turn: Turn) -> None:
         statement = statement_of(message)
         peer = self.peers[message.header.sender]
-        assert statement is not None  # heartbeats and verdicts make one
+        assert statement is not None  # heartbeats and verdicts always contain one
         doubt = peer.lives.take(statement, beat=self._beats, echo=echo)
         settles = echo and peer.settled < MAX_SETTLED
         old = peer.doubt
@@ -273,7 +282,7 @@ class BeatHandler:
         elif doubt is not None:
             self._doubt(peer, doubt, turn)
 
-    # What is wrong.
+    # Untrusted peers.
 
     def _doubt(self, peer: Peer, doubt: Doubt, turn: Turn) -> None:
         if peer.doubt is not None and peer.doubt.code in {doubt.code, "peer-two-lives"}:
@@ -281,50 +290,51 @@ class BeatHandler:
         node, name = doubt.newer.node, self._roster.name_of(doubt.newer.node)
         older, newer = doubt.older, doubt.newer
         turn.store(PeerDoubted(turn.now.wall_ms, node, doubt.code, older.lineage, newer.letter, older.letter))
-        what = (
-            f"{name} speaks from an older copy of its records ({doubt.newer.height}, and {doubt.older.height} before)"
+        finding = (
+            f"{name} was rolled back (its log is at record {doubt.newer.height}, but was at {doubt.older.height})"
             if doubt.code == ROLLED_BACK
-            else f"two processes of {name} live side by side"
+            else f"two instances of {name} are running at the same time"
         )
-        turn.notify(Notice(node, "", f"{what}: nothing is signed with it", doubt.code))
+        turn.notify(Notice(node, "", f"{finding}; this node will not sign with it", doubt.code))
 
     def _trust(self, node: bytes) -> None:
-        """What was known by then is settled with it, or every start would find it again."""
+        """Trust a peer again and dismiss its statements so far, which every start would otherwise flag again."""
         peer = self.peers.get(node)
         if peer is not None:
             if peer.kept is not None:
-                self._relive(peer, peer.kept.letter)
+                self._replay_statement(peer, peer.kept.letter)
             peer.doubt, peer.trusted = None, peer.kept
             peer.lives.settle(self._beats)
 
     def trust(self, node: bytes, turn: Turn) -> None:
-        """The owner dealt with what is doubted of a peer; ValueError when nothing is."""
+        """Trust a peer again at the owner's command. Raises ValueError if it is already trusted."""
         peer = self.peers.get(node)
         if peer is None or peer.doubt is None:
-            raise ValueError("nothing is doubted of this node")
+            raise ValueError("that node is not marked as untrusted")
         turn.store(PeerTrusted(turn.now.wall_ms, node))
 
     def clocks_apart(self, now: Now) -> Apart:
-        """Whose clock is wrong, this one's or which of the others': what coordinators and fresh heartbeats say."""
+        """Diagnose which clocks are wrong, from the times in coordinators' greetings and fresh heartbeats."""
         ahead_ms = self.clocks.ahead_ms(now)
         for node, peer in self.peers.items():
-            # One that does not hear us echoes nothing; but what was kept back never comes from the future.
+            # A peer that rejects our messages echoes nothing. But a time in the future cannot be due to delay,
+            # so it counts.
             if peer.beat is not None and peer.beat.clock_ms - now.wall_ms > MESSAGE_LIFE_MS:
                 ahead_ms.setdefault(node, peer.beat.clock_ms - now.wall_ms)
         return apart({self._roster.name_of(who): ms for who, ms in ahead_ms.items()})
 
     def tick(self, turn: Turn) -> None:
-        """Raise the alarm of a wrong clock here, and of a peer that is heard no more; once for each time."""
+        """Raise an alarm for a wrong local clock or a silent peer, once per occurrence."""
         now_ms = turn.now.monotonic_ms
         if self._looked_at_ms is not None and now_ms - self._looked_at_ms < LOOK_EVERY_MS:
             return
         self._looked_at_ms = now_ms
-        found = self.clocks_apart(turn.now)
-        if found.own_ms and not self._clock_told:
-            turn.notify(Notice(self._me, "", f"{found}: until then nothing is signed", CLOCK_WRONG))
-        self._clock_told = bool(found.own_ms)
-        heard_ms, linked_ms = self._link_heard_ms, self._linked_ms
-        if heard_ms is None or linked_ms is None or now_ms - heard_ms > LINK_LOST_MS:
+        skew = self.clocks_apart(turn.now)
+        if skew.own_ms and not self._clock_alarm_raised:
+            turn.notify(Notice(self._me, "", f"{skew}; nothing is signed until then", CLOCK_WRONG))
+        self._clock_alarm_raised = bool(skew.own_ms)
+        contact_ms, linked_ms = self._last_contact_ms, self._linked_ms
+        if contact_ms is None or linked_ms is None or now_ms - contact_ms > LINK_LOST_MS:
             return
         for node, peer in self.peers.items():
             if peer.fresh_ms is None:
@@ -332,12 +342,12 @@ class BeatHandler:
             silent_ms = now_ms - max(peer.fresh_ms, linked_ms)
             if silent_ms > HIDDEN_AFTER_MS and not peer.hidden:
                 name = self._roster.name_of(node)
-                text = f"no heartbeat of {name} for {silent_ms // 1000} s: it is off, cut off, or hidden from here"
+                text = f"no heartbeat from {name} for {silent_ms // 1000} s; it is down, disconnected or being hidden"
                 turn.notify(Notice(node, "", text, PEER_HIDDEN))
             peer.hidden = silent_ms > HIDDEN_AFTER_MS
 
 
-def _place(beat: Heartbeat) -> tuple[int, int]:
+def _position(beat: Heartbeat) -> tuple[int, int]:
     return beat.lineage, beat.chain_height
 
 

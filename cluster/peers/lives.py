@@ -1,8 +1,9 @@
-"""The lives of one peer: which of its boot ids came after which, and whether their record chains can be one.
+"""Detection of a cloned or rolled-back peer, by checking that its runs form one consistent record log.
 
-A life is what one process said under its boot id. An honest chain only grows and every start adds a record, so each
-life stands wholly above those before it. Arrival proves nothing, since the coordinator may delay and reorder; what
-proves an order is the echo: a heartbeat that names a heartbeat of ours was signed after ours was.
+A life is one run of the peer's process, identified by its boot id. An honest log only grows and every start
+adds a record, so each life's heights are all above those of earlier lives. Arrival order proves nothing, since
+the coordinator can delay and reorder. Order is proved by echoes: a heartbeat that names one of ours was signed
+after it.
 """
 
 from __future__ import annotations
@@ -13,18 +14,18 @@ from cluster.messages.heads import MAX_STATEMENTS
 from cluster.messages.statements import Statement
 
 TWO_LIVES = "peer-two-lives"
-"""Two processes of one node are running at once."""
+"""The code for two processes of one node running at the same time."""
 
 ROLLED_BACK = "peer-rolled-back"
-"""A node speaks from an older copy of its records, or did: its chain has two ends."""
+"""The code for a node that runs, or ran, from an older copy of its records, so that its log has forked."""
 
 MAX_LIVES = 8
-"""How many lives of one peer are remembered; the furthest is never forgotten."""
+"""The most lives kept per peer. The most advanced one is never dropped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """Why a peer is not to be signed with: a code, and two of its own letters that prove it."""
+    """The reason not to sign with a peer: a code, and two of its own signed statements that prove it."""
 
     code: str
     newer: Statement
@@ -33,10 +34,11 @@ class Doubt:
 
 @dataclass(slots=True)
 class _Life:
-    """What was heard of one boot id in one lineage.
+    """The lowest and highest statements received from one boot id in one lineage.
 
-    `first_beat` is how many heartbeats this node had said when it first heard of it, `spoke_after` the last of them
-    that it echoed; what was settled by the owner (`past`) is only handed back.
+    `first_beat` is the number of heartbeats that this node had sent when it first saw the life, and
+    `spoke_after` is the latest of them that the life echoed. A `past` life was dismissed by the owner, and is
+    kept only to be returned to the peer.
     """
 
     low: Statement
@@ -46,82 +48,84 @@ class _Life:
     past: bool = False
 
     def after(self, other: _Life) -> bool:
-        """Whether it spoke when the other had been heard: proven, never guessed."""
+        """Return True if an echo proves that this life was still running after `other` was first seen."""
         return self.spoke_after > other.first_beat
 
     def widen(self, statement: Statement) -> None:
         if statement.place < self.low.place:
             self.low = statement
-        # Of two that say the same the later one is kept: what came before it is in order with it.
+        # Of two equal statements keep the later one, since everything before it is consistent with it.
         if statement.place >= self.high.place and statement.sequence >= self.high.sequence:
             self.high = statement
 
 
 class Lives:
-    """What one peer said of its chain, life by life; bounded."""
+    """One peer's statements about its record log, grouped by life and bounded in number."""
 
     def __init__(self) -> None:
         self._lives: dict[tuple[bytes, int], _Life] = {}
         self._settled_beat = -1
 
     def take(self, statement: Statement, *, beat: int, echo: int = 0) -> Doubt | None:
-        """Take a genuine statement into account; the doubt that it proves, if it does.
+        """Add a verified statement, and return the proof of a clone or rollback if it completes one.
 
         Args:
-            statement: what the peer said.
-            beat: how many heartbeats this node has said so far.
-            echo: which of them the statement's letter names; 0 for none.
+            statement: the peer's statement.
+            beat: the number of heartbeats that this node has sent so far.
+            echo: the number of the local heartbeat that the statement's message echoes, or 0.
         """
-        fork = self._fork(statement)
+        fork = self._check_fork(statement)
         key = (statement.boot_id, statement.lineage)
         life = self._lives.get(key)
         if life is None or (life.past and echo > self._settled_beat):
             life = self._lives[key] = _Life(statement, statement, beat)
-            self._forget_one()
+            self._evict()
         life.widen(statement)
         life.spoke_after = max(life.spoke_after, echo)
-        return fork or self._disorder(key, life)
+        return fork or self._check_order(key, life)
 
     @property
     def statements(self) -> tuple[Statement, ...]:
-        """The furthest of each life of the newest lineage, the very furthest first: what is handed back to the peer."""
+        """The highest statement of each life in the latest lineage, highest first. These are returned to the peer."""
         highs = sorted(
             (life.high for life in self._lives.values()), key=lambda high: high.place, reverse=True
         )
         return tuple(high for high in highs if high.lineage == highs[0].lineage)[:MAX_STATEMENTS]
 
-    def outdone(self, said: Statement) -> bool:
-        """Whether another life came as far as this statement, so that who made it has ended, or has lost records."""
+    def outdone(self, statement: Statement) -> bool:
+        """Return True if another life reached this statement's position, so its sender has stopped or lost records."""
         return any(
-            life.high.place >= said.place
+            life.high.place >= statement.place
             for life in self._lives.values()
-            if not life.past and life.high.boot_id != said.boot_id
+            if not life.past and life.high.boot_id != statement.boot_id
         )
 
     def settle(self, beat: int) -> None:
-        """The owner knows of what was said so far; it counts against the peer no more.
+        """Dismiss all statements so far as evidence, because the owner has dealt with them.
 
-        A life that goes on speaking, as its echo of a heartbeat after `beat` proves, counts anew.
+        A life counts again if it echoes a heartbeat later than `beat`, which proves that it is still running.
         """
         self._settled_beat = beat
         for life in self._lives.values():
             life.past = True
 
-    def _fork(self, said: Statement) -> Doubt | None:
-        """In one process both the sequence and the chain only rise: two memories under one boot id fall out of step."""
+    def _check_fork(self, statement: Statement) -> Doubt | None:
+        """Detect two processes with one boot id. In a single process, the sequence number and the log only grow
+        together.
+        """
         for life in self._lives.values():
-            if life.past or life.low.boot_id != said.boot_id:
+            if life.past or life.low.boot_id != statement.boot_id:
                 continue
             for known in (life.low, life.high):
-                rises = said.sequence - known.sequence
-                grows = _sign(said.place, known.place)
-                same = grows == 0 and said.head != known.head
-                if same or rises * grows < 0 or (rises == 0 and grows != 0):
-                    return Doubt(TWO_LIVES, said, known)
+                rises = statement.sequence - known.sequence
+                grows = _compare(statement.place, known.place)
+                conflicts = grows == 0 and statement.head != known.head
+                if conflicts or rises * grows < 0 or (rises == 0 and grows != 0):
+                    return Doubt(TWO_LIVES, statement, known)
         return None
 
-    def _disorder(self, key: tuple[bytes, int], life: _Life) -> Doubt | None:
-        """Lives that are not an honest sequence; two that spoke in turn weigh more than a chain with two ends."""
+    def _check_order(self, key: tuple[bytes, int], life: _Life) -> Doubt | None:
+        """Detect lives that do not form one sequence. Two concurrent lives are reported in preference to a rollback."""
         others = [
             (lineage, other)
             for (boot_id, lineage), other in self._lives.items()
@@ -142,12 +146,12 @@ class Lives:
                 return Doubt(ROLLED_BACK, later.high, earlier.high)
         return None
 
-    def _forget_one(self) -> None:
+    def _evict(self) -> None:
         if len(self._lives) <= MAX_LIVES:
             return
         furthest = max(self._lives, key=lambda key: self._lives[key].high.place)
         del self._lives[next(key for key in self._lives if key != furthest)]
 
 
-def _sign(one: tuple[int, int], other: tuple[int, int]) -> int:
-    return (one > other) - (one < other)
+def _compare(first: tuple[int, int], second: tuple[int, int]) -> int:
+    return (first > second) - (first < second)

@@ -1,1 +1,1 @@
-"""What can be asked (a spend, a drill, a change of policy), and whose word about it is genuine."""
+"""Parsing and verification of requests (spends, drills and policy changes) and of the signed replies to them."""

@@ -1,4 +1,4 @@
-"""Is this approval genuine? What a node may believe of letters that the coordinator passes on."""
+"""Verification of the approvals, consents and other signed messages that a coordinator relays."""
 
 from __future__ import annotations
 
@@ -28,22 +28,23 @@ from cluster.wallets.charter import Charter
 from policy.quorum import Conditions
 
 VERDICT_LIFE_MS = 15 * 60_000
-"""An approval counts for at most this long; its maker renews it while it stands."""
+"""The longest lifetime of an approval. Its node renews it while it still approves."""
 
 NONCE_LIFE_MS = 60_000
-"""Nonces are good for this long."""
+"""The lifetime of nonces."""
 
 PERSON_LIFE_MS = 7 * 24 * 3_600_000
-"""What a person says of a request counts for at most this long."""
+"""The longest lifetime of an approver's reply."""
 
 CLOCK_SKEW_MS = 2 * 60_000
-"""How far two honest clocks may differ."""
+"""The largest expected difference between two honest clocks."""
 
 
 class Approval(Struct, frozen=True):
-    """One signer of an order: a genuine approval and the nonces it goes with.
+    """One signer of an order: its verified approval and nonces.
 
-    `signed` is the session that an offline node has signed with them already; zeros for any other node.
+    `signed` is the session that an air-gapped signer has already signed with these nonces, and zeros for any
+    other node.
     """
 
     participant: int
@@ -57,7 +58,7 @@ class Approval(Struct, frozen=True):
 
 
 def conditions_of(verdict: Verdict) -> Conditions:
-    """What an approval demands of the quorum."""
+    """Return a verdict's conditions on the quorum."""
     return Conditions(
         verdict.need_nodes,
         verdict.roles,
@@ -69,7 +70,7 @@ def conditions_of(verdict: Verdict) -> Conditions:
 def consent_fault(
     consents: tuple[SignedMessage, ...], charter: Charter, charter_digest: bytes, wall_ms: int
 ) -> str | None:
-    """What is wrong with a set of consents, in words; None when every member's is genuine and for this charter."""
+    """Return what is wrong with a charter's consents, or None if there is a valid one from every member."""
     if len(consents) != charter.n:
         return f"{len(consents)} consents for {charter.n} members"
     faults = (
@@ -82,7 +83,7 @@ def consent_fault(
 def member_consent_fault(
     signed: SignedMessage, index: int, charter: Charter, charter_digest: bytes, wall_ms: int
 ) -> str | None:
-    """What is wrong with one member's consent, in words; None when it is genuine, in force, and for this charter."""
+    """Return what is wrong with one member's consent, or None if it is authentic, unexpired and for this charter."""
     try:
         message = open_inner(signed, Kind.KEYGEN_CONSENT)
     except BadMessage as bad:
@@ -92,7 +93,7 @@ def member_consent_fault(
     if header.sender != charter.members[index].identity:
         return f"consent {index} is not from that member"
     if (header.cluster_id, header.wallet_id) != (charter.cluster_id, charter.wallet_id):
-        return f"consent of member {index} is about another wallet"
+        return f"consent of member {index} is for another wallet"
     if message.body.charter_digest != charter_digest or header.request_id != charter_digest:
         return f"consent of member {index} is for another charter"
     if header.expires_at_ms < wall_ms:
@@ -108,30 +109,32 @@ def read_verdict(
     *,
     skew_ms: int = 2 * CLOCK_SKEW_MS,
 ) -> Message:
-    """A member's verdict on this request, in force now; BadMessage says what is wrong with any other.
+    """Verify and return a member's verdict on this request, or raise BadMessage. The caller checks its expiry.
 
     Args:
-        skew_ms: how far our clock may be behind its maker's; that of the party that passes it on lies between.
+        skew_ms: how far the local clock may be behind the sender's. The default allows for the relay's clock
+        between them.
     """
-    message = _about(open_inner(signed, Kind.VERDICT), charter, request_id)
+    message = _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
     assert isinstance(message.body, Verdict)
     if message.body.expires_at_ms > wall_ms + VERDICT_LIFE_MS + skew_ms:
-        raise BadMessage("approval-life", "a verdict that claims to count for more than 15 minutes")
+        raise BadMessage("approval-life", "the verdict is valid for more than 15 minutes")
     return message
 
 
 def read_approval(
     entry: OrderEntry, charter: Charter, request_id: bytes, spend_id: bytes, count: int, wall_ms: int
 ) -> Approval:
-    """One entry of an order, checked alone; BadMessage when it proves no approval with `count` nonces of now."""
+    """Verify one entry of an order. Raises BadMessage unless it has a valid approval and `count` unexpired nonces."""
     verdict_message = read_verdict(entry.verdict, charter, request_id, wall_ms)
     verdict = verdict_message.body
     assert isinstance(verdict, Verdict)
     if verdict.decision is not Decision.APPROVE or verdict.spend_id != spend_id:
         raise BadMessage("approval-missing", "a signer's verdict does not approve this spend")
-    nonces_message = _about(open_inner(entry.nonces, Kind.NONCES), charter, request_id)
+    nonces_message = _check_subject(open_inner(entry.nonces, Kind.NONCES), charter, request_id)
     signed = nonces_message.header.session_id
-    # An offline node cannot renew its approval, nor take back what it has signed: its nonces say how long that counts.
+    # An air-gapped signer can neither renew its approval nor withdraw its signature, so the expiry of its
+    # nonces applies instead.
     if verdict.expires_at_ms < wall_ms and signed == NO_ID:
         raise BadMessage("approval-expired", "a signer's approval has expired")
     nonces = nonces_message.body
@@ -143,7 +146,7 @@ def read_approval(
     if nonces.expires_at_ms < wall_ms:
         raise BadMessage("order-nonces-expired", "a signer's nonces have expired")
     participant = charter.participant(verdict_message.header.sender)
-    assert participant is not None  # _about checked it
+    assert participant is not None  # checked by _check_subject
     return Approval(
         participant,
         verdict_message.header.sender,
@@ -157,64 +160,62 @@ def read_approval(
 
 
 def read_person(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
-    """What a person of the roster says of a request, good now; BadMessage says what is wrong with any other."""
+    """Verify and return an approver's unexpired reply. Raises BadMessage if it is invalid."""
     message = open_inner(signed, Kind.PERSON_SAYS)
     header, body = message.header, message.body
     assert isinstance(body, PersonSays)
     if roster.person(header.sender) is None:
-        raise BadMessage("person-stranger", "it is not from a person of the roster")
+        raise BadMessage("person-stranger", "the reply is not from an approver in the roster")
     if header.cluster_id != roster.cluster_id:
-        raise BadMessage("person-cluster", "it is about another cluster")
+        raise BadMessage("person-cluster", "the reply belongs to another cluster")
     if not body.said_at_ms < header.expires_at_ms <= body.said_at_ms + PERSON_LIFE_MS:
-        raise BadMessage(
-            "person-life", "a word that claims to count for more than a week, or for no time at all"
-        )
+        raise BadMessage("person-life", "the reply's lifetime must be positive and at most a week")
     if header.expires_at_ms < wall_ms:
-        raise BadMessage("person-expired", "it expired before it came")
+        raise BadMessage("person-expired", "the reply expired before it arrived")
     if body.said_at_ms > wall_ms + CLOCK_SKEW_MS:
-        raise BadMessage("person-clock", "it was said in the future; compare the clocks")
+        raise BadMessage("person-clock", "the reply is dated in the future; check both clocks")
     return message
 
 
 def check_person_about(message: Message, *, request_id: bytes, wallet_id: bytes, spend_id: bytes) -> None:
-    """Raises BadMessage unless a person's word is about exactly this request, its wallet and its spend."""
+    """Raise BadMessage unless an approver's reply refers to exactly this request, wallet and spend."""
     header, body = message.header, message.body
     assert isinstance(body, PersonSays)
     if header.request_id != request_id:
-        raise BadMessage("person-request", "it is about another request")
+        raise BadMessage("person-request", "the reply is for another request")
     if header.wallet_id != wallet_id:
-        raise BadMessage("person-wallet", "it is about another wallet")
+        raise BadMessage("person-wallet", "the reply is for another wallet")
     if body.spend_id != spend_id:
-        raise BadMessage("person-spend", "it is about another spend")
+        raise BadMessage("person-spend", "the reply is for another spend")
 
 
-def _about(message: Message, charter: Charter, request_id: bytes) -> Message:
+def _check_subject(message: Message, charter: Charter, request_id: bytes) -> Message:
     header = message.header
     if charter.participant(header.sender) is None:
-        raise BadMessage("approval-stranger", "it is not from a member of this wallet")
+        raise BadMessage("approval-stranger", "the message is not from a member of this wallet")
     if (header.cluster_id, header.wallet_id) != (charter.cluster_id, charter.wallet_id):
-        raise BadMessage("approval-wallet", "it is about another wallet")
+        raise BadMessage("approval-wallet", "the message is for another wallet")
     if header.request_id != request_id:
-        raise BadMessage("approval-request", "it is about another request")
+        raise BadMessage("approval-request", "the message is for another request")
     return message
 
 
 def open_carried(relay: Body, kinds: Set[Kind], what: str) -> Message:
-    """The letter inside, its signature verified; BadMessage where it is of none of these kinds."""
+    """Verify and return the message inside a relay. Raises BadMessage unless it is of one of `kinds`."""
     if isinstance(relay, ClockRelay | FreezeRelay | HeadRelay | PolicyRelay) and relay.kind in kinds:
         return open_inner(relay.letter, Kind(relay.kind))
-    raise BadMessage("letter-kind", f"it carries nothing {what}")
+    raise BadMessage("letter-kind", f"the relayed message is not {what}")
 
 
 def check_peer(inner: Message, me: bytes, roster: Roster, code: str) -> None:
-    """BadMessage, with this code, unless another node of the roster than `me` wrote it, and for this cluster."""
+    """Raise BadMessage unless the message is for this cluster and from another node (else with `code`)."""
     sender = inner.header.sender
     if sender == me or roster.node(sender) is None:
-        raise BadMessage(code, "it is not from another node of the roster")
+        raise BadMessage(code, "the message is not from another node in the roster")
     check_cluster(inner, roster)
 
 
 def check_cluster(inner: Message, roster: Roster) -> None:
-    """BadMessage for a letter that was written for another cluster."""
+    """Raise BadMessage if the message belongs to another cluster."""
     if inner.header.cluster_id != roster.cluster_id:
-        raise BadMessage("letter-cluster", "it is about another cluster")
+        raise BadMessage("letter-cluster", "the message belongs to another cluster")

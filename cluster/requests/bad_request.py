@@ -1,10 +1,10 @@
-"""What is raised for a request that makes no sense; apart, so that to catch it loads nothing that reads one."""
+"""The exception for an invalid request. It has its own module so that catching it does not load the PSBT parser."""
 
 from __future__ import annotations
 
 
 class BadRequest(Exception):
-    """A request that cannot be understood, with a stable code and one sentence for people."""
+    """A request is invalid. `code` is stable, and the text is for the user."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)

@@ -1,4 +1,4 @@
-"""Is this bundle genuine? What both ends of a trip check before they read on."""
+"""Verification of bundles and their answers, at both ends of a round trip to an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -17,74 +17,82 @@ THERE = (
     Kind.PROPOSE, Kind.PERSON_RELAY, Kind.POLICY_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
 )  # fmt: skip
-"""The letters that a bundle may carry: no order, and nothing that vouches for a clock."""
+"""The kinds that a bundle may contain. Orders and clock confirmations are deliberately excluded."""
 
 BACK = (
     Kind.HEARTBEAT, Kind.POOL, Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
 )  # fmt: skip
-"""The letters that an answer may carry."""
+"""The kinds that an answer may contain."""
 
-_MOST_PARTS = 3_400
-"""So many partial signatures, with their nonces, leave room in an answer for all else."""
+_MAX_PSIGS = 3_400
+"""The most partial signatures, with their nonces, that fit in an answer next to its other content."""
 
 
 def most_quorums(inputs: int) -> int:
-    """For how many quorums a payment of so many inputs is signed in one visit."""
-    return min(MAX_QUORUMS, _MOST_PARTS // inputs)
+    """Return the most quorums for which a payment with this many inputs is signed in one round trip."""
+    return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
 
 def read_bundle(
     signed: SignedMessage, roster: Roster, node: bytes | None
 ) -> tuple[Header, Bundle, list[Message]]:
-    """A bundle of this cluster for this node (None: any), and the letters in it; BadMessage for anything else."""
+    """Verify a bundle for `node` (None: any node), and return it with its messages. Raises BadMessage if invalid."""
     message = open_inner(signed, Kind.BUNDLE)
     header, body = message.header, message.body
     assert isinstance(body, Bundle)
     check_cluster(message, roster)
-    if roster.role_of(header.sender) not in {"coordinator", "node", "client"}:  # the last two gather rescues
-        raise BadMessage("bundle-stranger", "its maker is not in the roster")
+    # a node or client can coordinate a rescue
+    if roster.role_of(header.sender) not in {"coordinator", "node", "client"}:
+        raise BadMessage("bundle-stranger", "the bundle's sender is not in the roster")
     if roster.node(header.addressee) is None:
-        raise BadMessage("bundle-addressee", "it is for no node of this cluster")
+        raise BadMessage("bundle-addressee", "the bundle is not addressed to a node of this cluster")
     if node not in {None, header.addressee}:
-        raise BadMessage("bundle-addressee", f"it is for {roster.name_of(header.addressee)}")
-    return header, body, _inside(header, body.letters, THERE)
+        raise BadMessage("bundle-addressee", f"the bundle is addressed to {roster.name_of(header.addressee)}")
+    return header, body, _open_contents(header, body.letters, THERE)
 
 
 def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:
-    """A node's answer, and the letters in it; BadMessage for anything else."""
+    """Verify a node's answer to a bundle, and return it with its messages. Raises BadMessage if it is invalid."""
     message = open_inner(signed, Kind.BUNDLE_ANSWER)
     header, body = message.header, message.body
     assert isinstance(body, BundleAnswer)
     check_cluster(message, roster)
     if roster.node(header.sender) is None:
-        raise BadMessage("answer-stranger", "it is from no node of this cluster")
-    for verdict in _inside(header, [] if body.verdict is None else [body.verdict], (Kind.VERDICT,)):
+        raise BadMessage("answer-stranger", "the answer is not from a node of this cluster")
+    for verdict in _open_contents(header, [] if body.verdict is None else [body.verdict], (Kind.VERDICT,)):
         if verdict.header.request_id != header.request_id:
-            raise BadMessage("bundle-mixed", "its verdict is about another request")
-    return header, body, _inside(header, body.letters, BACK)
+            raise BadMessage("bundle-mixed", "the answer's verdict is for another request")
+    return header, body, _open_contents(header, body.letters, BACK)
 
 
-def _inside(outer: Header, messages: Iterable[SignedMessage], kinds: tuple[Kind, ...]) -> list[Message]:
-    opened = [open_inner(one, *kinds) for one in messages]
+def _open_contents(
+    outer: Header, messages: Iterable[SignedMessage], kinds: tuple[Kind, ...]
+) -> list[Message]:
+    opened = [open_inner(inner, *kinds) for inner in messages]
     ends = (outer.cluster_id, outer.sender, outer.addressee)
-    if any((one.header.cluster_id, one.header.sender, one.header.addressee) != ends for one in opened):
-        raise BadMessage("bundle-mixed", "a letter in it belongs to another bundle")
+    if any(
+        (inner.header.cluster_id, inner.header.sender, inner.header.addressee) != ends for inner in opened
+    ):
+        raise BadMessage("bundle-mixed", "an embedded message belongs to another bundle")
     return opened
 
 
 def read_reserved(
     signed: SignedMessage, roster: Roster, node: bytes, request_id: bytes
 ) -> tuple[bytes, Reserved]:
-    """Which other node says what to this offline one, about this request; BadMessage for anything else."""
+    """Verify another node's part of a bundle for `node` and this request, and return its sender and body.
+
+    Raises BadMessage if it is invalid.
+    """
     message = open_inner(signed, Kind.RESERVED)
     body = message.body
     assert isinstance(body, Reserved)
     check_peer(message, node, roster, "reserved-stranger")
     if (body.node, message.header.request_id) != (node, request_id):
-        raise BadMessage("bundle-mixed", "a node's word in it belongs to another bundle")
+        raise BadMessage("bundle-mixed", "a node's part belongs to another bundle")
     if body.statement is not None and read_statement(body.statement, roster.cluster_id).node != node:
-        raise BadMessage("head-stranger", "a node hands back a letter that this one did not write")
+        raise BadMessage("head-stranger", "a returned statement was not signed by the bundle's recipient")
     for seen in body.changes:
         if seen.consent is not None:
             open_inner(seen.consent, Kind.POLICY_CONSENT)
@@ -92,11 +100,11 @@ def read_reserved(
 
 
 def pool_digest(pubnonces: Iterable[bytes]) -> bytes:
-    """What a pool is called."""
+    """Return the digest that identifies a nonce pool."""
     return tagged_hash("assent/pool", *pubnonces)
 
 
 def seat_of(roster: Roster, identity: bytes, policy_digest: bytes) -> Seat:
-    """A node as the conditions on a quorum see it."""
+    """Return a node's role and policy digest, against which quorum conditions are checked."""
     node = roster.node(identity)
     return Seat("" if node is None else node.role, policy_digest)

@@ -1,4 +1,4 @@
-"""The words by which people tell that two screens show the same request."""
+"""The words with which a user checks that two screens show the same request."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from curve import tagged_hash
 
 @lru_cache(maxsize=64)
 def request_words(request_id: bytes) -> str:
-    """Four words, 44 bits of its id. They guard against a mix-up; amount and payee are what an owner must read."""
+    """Return four words (44 bits) derived from a request id.
+
+    They guard against mix-ups only. The owner must still check the amount and payee.
+    """
     from mnemonic import Mnemonic
 
     return " ".join(

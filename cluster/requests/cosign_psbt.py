@@ -1,4 +1,4 @@
-"""Partly signed requests as PSBTs: what our nodes gave goes out to the last signer, and theirs comes back in."""
+"""Exchange of PSBTs with an external signer: exports the nodes' partial signatures and imports the signer's."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ from taproot import (
 
 
 def prepared(psbt: bytes, wallet: Wallet, spend: Spend, route: Route, quorum: frozenset[int]) -> bytes:
-    """The PSBT with the fields that a participant needs to commit or to sign in this quorum. Raises PsbtRefused."""
+    """Return the PSBT with the fields needed to commit to nonces or sign in this quorum. Raises PsbtRefused."""
     return fill(psbt, wallet.public, spend, route.leaf_for(quorum))
 
 
 def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
-    """The request's PSBT with everybody's nonces and partial signatures, for the last signer. Raises PsbtRefused."""
+    """Return the request's PSBT with all nonces and partial signatures, for the last signer. Raises PsbtRefused."""
     wallet, quorum = subject.wallet, frozenset(part.participant for part in parts)
     leaf = subject.route.leaf_for(quorum)
     psbt = prepared(subject.psbt, wallet, subject.spend, subject.route, quorum)
@@ -41,7 +41,8 @@ def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
     if not subject.route.group.gives_nonces:
         tasks = subject.tasks(quorum)
         rows = [
-            [_placed(keys, parts, task, i, key) for key in _leaf_keys(task)] for i, task in enumerate(tasks)
+            [_signature_for_key(keys, parts, task, i, key) for key in _leaf_keys(task)]
+            for i, task in enumerate(tasks)
         ]
         return write_script_signatures(psbt, tasks, rows)
     given = [Contribution(keys[p.participant].public_key, p.pubnonces, p.psigs) for p in parts]
@@ -49,10 +50,10 @@ def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
 
 
 def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tuple[SignerPart, ...]:
-    """What participants that are not nodes added to a partly signed PSBT. Raises PsbtRefused.
+    """Return what the external signers added to a partly signed PSBT. Raises PsbtRefused.
 
     Args:
-        parts: what everybody had given when the PSBT went out.
+        parts: every participant's part at the time that the PSBT was exported.
     """
     wallet, quorum = subject.wallet, frozenset(part.participant for part in parts)
     keys = participant_keys(wallet.charter)
@@ -62,59 +63,60 @@ def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tu
     leaf = subject.route.leaf_for(quorum)
     given = read_contributions(psbt, wallet.public, subject.spend, _aggregate(wallet, quorum), leaf)
     by_key = {contribution.public_key: contribution for contribution in given}
-    found = [(i, by_key[keys[i].public_key]) for i in outside if keys[i].public_key in by_key]
-    return tuple(SignerPart(i, one.pubnonces, one.psigs) for i, one in found if one.psigs)
+    external = [(i, by_key[keys[i].public_key]) for i in outside if keys[i].public_key in by_key]
+    return tuple(SignerPart(i, added.pubnonces, added.psigs) for i, added in external if added.psigs)
 
 
 def answer_in(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> Cosigned:
-    """What the last signer put into a PSBT: its parts, or whole signatures. Raises PsbtRefused.
+    """Return the last signer's additions to a PSBT, as partial or complete signatures. Raises PsbtRefused.
 
     Args:
-        parts: as for `parts_from`.
+        parts: every participant's part at the time that the PSBT was exported.
     """
-    whole = read_signatures(psbt, subject.tasks(frozenset(part.participant for part in parts)))
-    return Cosigned(parts_from(subject, parts, psbt)) if whole is None else Cosigned((), whole)
+    complete = read_signatures(psbt, subject.tasks(frozenset(part.participant for part in parts)))
+    return Cosigned(parts_from(subject, parts, psbt)) if complete is None else Cosigned((), complete)
 
 
 def script_parts(
     route: Route, wallet: Wallet, spend: Spend, tasks: Sequence[SigningTask], psbt: bytes
 ) -> tuple[SignerPart, ...]:
-    """The valid signatures for a leaf of plain keys that participants who are not nodes put into a PSBT."""
+    """Return the external signers' valid signatures in a PSBT, for a script leaf of single keys."""
     keys = participant_keys(wallet.charter)
     by_input = read_script_signatures(psbt, spend, tasks)
-    found = []
+    parts = []
     for i in sorted(route.outsiders):
         key = WalletKey(keys[i])
         signed = [
-            have.get(key.child(t.path)[0].xonly(), b"") for have, t in zip(by_input, tasks, strict=True)
+            signatures.get(key.child(t.path)[0].xonly(), b"")
+            for signatures, t in zip(by_input, tasks, strict=True)
         ]
         if all(signed):
-            found.append(SignerPart(i, (), tuple(signed)))
-    return tuple(found)
+            parts.append(SignerPart(i, (), tuple(signed)))
+    return tuple(parts)
 
 
 def joined_in(
     wallet: Wallet, spend: Spend, route: Route, psbt: bytes
 ) -> tuple[tuple[SigningTask, ...], tuple[tuple[bytes, ...], ...]] | None:
-    """What a quorum signed, and its whole signatures, from all that a PSBT holds; None while somebody's are missing.
+    """Return a quorum's signing tasks and complete signatures from a PSBT alone, or None if any are missing.
 
-    For a caller that kept nothing of the request: the nodes' part is in the file that comes back. Raises PsbtRefused
-    and Blame.
+    The caller needs no stored request, because the returned PSBT also contains the nodes' parts. Raises
+    PsbtRefused or Blame.
     """
-    bare, keys = strip(psbt), participant_keys(wallet.charter)
+    unsigned, keys = strip(psbt), participant_keys(wallet.charter)
     for quorum in route.quorums or ():
         leaf = route.leaf_for(quorum)
-        tasks = signing_tasks(bare, spend, wallet.public, leaf)
-        whole = read_signatures(psbt, tasks)
-        if whole is None and route.group.gives_nonces:
+        tasks = signing_tasks(unsigned, spend, wallet.public, leaf)
+        complete = read_signatures(psbt, tasks)
+        if complete is None and route.group.gives_nonces:
             given = read_contributions(psbt, wallet.public, spend, _aggregate(wallet, quorum), leaf)
-            signed = {one.public_key: one for one in given if one.psigs}
+            signed = {part.public_key: part for part in given if part.psigs}
             if len(signed) == len(quorum):
                 signers = tuple(Signer(i, signed[keys[i].public_key].pubnonces) for i in sorted(quorum))
                 psigs = {i: signed[keys[i].public_key].psigs for i in quorum}
-                whole = route.group.aggregate(signers, psigs, tasks)
-        if whole is not None:
-            return tasks, whole
+                complete = route.group.aggregate(signers, psigs, tasks)
+        if complete is not None:
+            return tasks, complete
     return None
 
 
@@ -127,7 +129,7 @@ def _leaf_keys(task: SigningTask) -> tuple[bytes, ...]:
     return () if task.leaf is None else task.leaf.keys
 
 
-def _placed(
+def _signature_for_key(
     keys: Sequence[ExtendedKey], parts: Sequence[SignerPart], task: SigningTask, i: int, wanted: bytes
 ) -> bytes:
     for part in parts:

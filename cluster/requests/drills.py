@@ -1,9 +1,10 @@
-"""What a drill is: the challenge that nodes sign to show that they still can, and why it can be nothing else.
+"""The challenge that nodes sign in a drill, built so that its signature cannot spend funds or prove anything
+else.
 
-Every node makes the message itself, from the fields of the client's letter, under the tag `assent/drill/v1`. What a
-transaction commits to, and what BIP 322 signs, is hashed under the tag `TapSighash`: to be both, two hashes would
-have to collide. And the key is another one: the wallet's key moved by a tweak of its own, under which no address
-lies. A BIP 340 challenge commits to the key, so a signature under this one is worth nothing under any other.
+Each node computes the message itself from the client's request, under the hash tag `assent/drill/v1`.
+Transactions and BIP 322 messages are hashed under the tag `TapSighash`, so a message valid as both would be a
+hash collision. The key differs too: it is the wallet's key with a tweak that no address uses. A BIP 340
+challenge commits to the key, so the signature is not valid under any other.
 """
 
 from __future__ import annotations
@@ -22,58 +23,58 @@ from curve import Point, Tweak, TweakContext, schnorr_verify, tagged_hash
 from taproot import SigningTask, WalletPath
 
 DRILL_LIFE_MS = 15 * 60_000
-"""How long a drill may take; its request says no more."""
+"""The longest lifetime of a drill's request."""
 
 DRILL_DUE_MS = 90 * 86_400_000
-"""After so long without a drill, one is due."""
+"""The time after the last drill at which the next is due."""
 
 
 def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
-    """What a drill is called: everything that decides what is signed."""
+    """Return the id of a drill, which commits to everything that determines what is signed."""
     return tagged_hash(
         "assent/drill/id/v1", wallet_id, client, body.nonce, body.said_at_ms.to_bytes(8, "big"), body.copy
     )
 
 
 def round_id(drill: bytes, number: int) -> bytes:
-    """What one round is called; nonces are kept under it."""
+    """Return the id of one round of a drill."""
     return tagged_hash("assent/drill/round/v1", drill, number.to_bytes(4, "big"))
 
 
 def copy_digest(wallet: Wallet) -> bytes:
-    """What a copy of a wallet comes to: charter, recovery data, descriptor and first addresses, as all acknowledged."""
+    """Return the digest of a wallet's charter, recovery data, descriptor and first addresses, as acknowledged."""
     return tagged_hash("assent/drill/copy/v1", wallet.acknowledgement)
 
 
 def challenge(wallet: Wallet, drill: bytes, number: int) -> SigningTask:
-    """What is signed in one round."""
+    """Return the signing task of one round."""
     message = tagged_hash("assent/drill/v1", wallet.wallet_id, round_id(drill, number))
     tweak = Tweak(tagged_hash("assent/drill/key/v1", wallet.wallet_id), False)
     return SigningTask(0, message, 0, (tweak,), WalletPath(0, 0))
 
 
 def read_request(inner: Message, cluster_id: bytes, wall_ms: int) -> DrillRequest:
-    """A client's request for a drill, in force now; BadMessage says what is wrong with any other."""
+    """Check and return a client's unexpired drill request. Raises BadMessage if it is invalid."""
     body, header = inner.body, inner.header
     assert isinstance(body, DrillRequest)
     if header.cluster_id != cluster_id:
-        raise BadMessage("letter-cluster", "the drill is of another cluster")
+        raise BadMessage("letter-cluster", "the drill belongs to another cluster")
     if header.request_id != drill_id(header.wallet_id, header.sender, body):
-        raise BadMessage("drill-id", "the drill's id is not that of what it says")
+        raise BadMessage("drill-id", "the drill id does not match the request's content")
     if not wall_ms <= header.expires_at_ms <= wall_ms + DRILL_LIFE_MS + CLOCK_SKEW_MS:
-        raise BadMessage("drill-expired", "the drill is over, or claims to last for long")
+        raise BadMessage("drill-expired", "the drill has expired, or its lifetime is too long")
     return body
 
 
 def quorums_of(route: Route) -> tuple[frozenset[int], ...] | None:
-    """Who may be drilled together: of a tree, the quorums that are nodes only; None where any t or more may."""
+    """Return a tree's quorums that consist only of nodes, or None if any t or more nodes may sign."""
     if route.quorums is None:
         return None
     return tuple(quorum for quorum in route.quorums if quorum <= route.nodes)
 
 
 def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) -> frozenset[int]:
-    """Who signs the next round, of those who are ready: as many as can who have not shown it yet; perhaps none."""
+    """Choose the next round's signers among `ready`, covering as many unproven nodes as possible. May be empty."""
     quorums = quorums_of(route)
     if quorums is None:
         return ready if len(ready) >= route.least and ready - proven else frozenset()
@@ -82,7 +83,7 @@ def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) ->
 
 
 def proves(wallet: Wallet, drill: bytes, done: DrillRound) -> bool:
-    """Whether the signature of a round is one of exactly these participants, under the drill's own key."""
+    """Return True if a round's participants form a quorum and its signature is valid for their drill key."""
     route, chosen = wallet.routes[""], frozenset(done.participants)
     if len(chosen) != len(done.participants) or not chosen <= route.nodes or not route.admits(chosen):
         return False
@@ -95,41 +96,41 @@ def proves(wallet: Wallet, drill: bytes, done: DrillRound) -> bool:
 
 
 def proven(wallet: Wallet, drill: bytes, rounds: Iterable[DrillRound]) -> frozenset[int]:
-    """The participants whose shares these rounds show to sign."""
+    """Return the participants of all rounds that have a valid signature."""
     return frozenset().union(*(done.participants for done in rounds if proves(wallet, drill, done)))
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One signer of a round, as its own letter says."""
+    """One signer of a round, with the nonces from its signed message."""
 
     participant: int
     pubnonces: tuple[bytes, ...]
 
 
 def signers_of(entries: Sequence[Entry]) -> tuple[Signer, ...]:
-    """The same for a session."""
+    """Convert a round's entries to the signers of a session."""
     return tuple(Signer(entry.participant, entry.pubnonces) for entry in entries)
 
 
 def alone(wallet: Wallet, participant: int, nonce: bytes) -> tuple[bytes, SigningTask, tuple[Signer, ...]]:
-    """An offline node's drill: its id, the challenge, and stand-ins for the other signers of a quorum.
+    """Return the id, the challenge and placeholder co-signers for the drill of an air-gapped signer.
 
-    A partial signature verifies under its signer's public share, whatever nonces the others have. So none of them is
-    needed. The id covers the copy of the wallet, and the nonce of the device that asks.
+    A partial signature verifies against its signer's public share whatever the other nonces are, so no other
+    signer is needed. The id commits to the copy of the wallet and to the requesting device's nonce.
     """
     route = wallet.routes[""]
     if route.quorums is None:
         others = sorted(route.nodes - {participant})[: route.least - 1]
     else:
-        others = sorted(next(one for one in route.quorums if participant in one) - {participant})
+        others = sorted(next(other for other in route.quorums if participant in other) - {participant})
     drill = tagged_hash("assent/drill/alone/v1", copy_digest(wallet), nonce)
     stand_in = (Point.GENERATOR.to_bytes() * 2,)
-    return drill, challenge(wallet, drill, 0), tuple(Signer(one, stand_in) for one in others)
+    return drill, challenge(wallet, drill, 0), tuple(Signer(other, stand_in) for other in others)
 
 
 def proves_alone(wallet: Wallet, participant: int, nonce: bytes, drilled: Drilled) -> bool:
-    """Whether this shows that an offline node's share signs, and that its copy of the wallet is this one."""
+    """Return True if `drilled` proves that an air-gapped signer's share signs and its copy of the wallet matches."""
     _, task, others = alone(wallet, participant, nonce)
     signers = (*others, Signer(participant, (drilled.pubnonce,)))
     try:

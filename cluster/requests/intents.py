@@ -1,7 +1,8 @@
-"""Intents as letters: a client device signs one, and everybody who reads a request with it checks it again.
+"""Signing and verification of intents. A client device signs one, and everyone who parses the request verifies
+it.
 
-An intent is a letter to nobody: no machine takes it alone, from any sender. It counts only inside the request that
-carries it, and proves nothing but what its device signed; whether a spend is what was meant, policy says.
+An intent has no addressee and is accepted only inside a request. It proves only what the device signed. The
+policy decides whether the spend matches it.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ __all__ = ["SignedIntent", "intended", "read_intent", "sign_intent"]
 
 @dataclass(frozen=True, slots=True)
 class SignedIntent:
-    """A device's intent, its signature checked: its id (32 bytes), who signed it, until when, and what it says."""
+    """A verified intent, with its id (32 bytes), the device that signed it, its wallet and its expiry."""
 
     id: bytes
     device: bytes
@@ -32,20 +33,22 @@ class SignedIntent:
 
 
 def read_intent(signed: SignedMessage, cluster_id: bytes) -> SignedIntent:
-    """Check an intent's form and signature; BadMessage when it is none, or is about another cluster.
+    """Verify an intent's form and signature. Raises BadMessage if it is invalid or for another cluster.
 
-    That its device is enrolled, and that the wallet is the request's, is the caller's to check.
+    The caller must check that the device is enrolled and that the wallet is the request's.
     """
     message = open_inner(signed, Kind.INTENT)
     header = message.header
     assert isinstance(message.body, Intent)
     if header.cluster_id != cluster_id:
-        raise BadMessage("intent-cluster", "the intent is about another cluster")
+        raise BadMessage("intent-cluster", "the intent belongs to another cluster")
     if (header.addressee, header.request_id, header.session_id) != (NO_ID, NO_ID, NO_ID):
-        raise BadMessage("intent-form", "an intent is for nobody alone, and for no request")
-    # The letter without its signature: signed twice, it is the same intent.
-    found = tagged_hash("assent/intent", signed.letter)
-    return SignedIntent(found, header.sender, header.wallet_id, header.expires_at_ms, message.body, signed)
+        raise BadMessage("intent-form", "an intent must have no addressee, request id or session id")
+    # The id excludes the signature, so that signing an intent twice does not make two intents.
+    intent_id = tagged_hash("assent/intent", signed.letter)
+    return SignedIntent(
+        intent_id, header.sender, header.wallet_id, header.expires_at_ms, message.body, signed
+    )
 
 
 def sign_intent(
@@ -59,7 +62,7 @@ def sign_intent(
     expires_at_ms: int,
     nonce: bytes,
 ) -> SignedMessage:
-    """A device's intent; ValueError when it is larger than one may be."""
+    """Return a signed intent. Raises ValueError if it exceeds the size limit."""
     body = Intent(
         made_at_ms,
         nonce,
@@ -71,7 +74,7 @@ def sign_intent(
 
 
 def intended(intent: SignedIntent, roster: Roster) -> Intended:
-    """What policy judges by; the device has no name where the roster has no such client."""
+    """Convert an intent for the policy. The device name is empty if the roster has no such client."""
     client = roster.client(intent.device)
     body = intent.body
     return Intended(

@@ -1,7 +1,8 @@
-"""What participants who are not nodes bring to a request, read from its PSBT: nonces beforehand, or signatures.
+"""The nonces and signatures that external signers have put into a request's PSBT.
 
-An outsider that cosigns by MuSig2 commits first: its public nonces stand in the PSBT that the client signed. One that
-signs a plain leaf key may sign at any time. Neither writes a verdict, and neither ever sees our nonces twice.
+An external MuSig2 co-signer commits first, so its public nonces are in the PSBT that the client signed. One
+that signs with a single key in a leaf may sign at any time. Neither sends a verdict, and neither ever sees a
+node's nonces twice.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ from taproot import (
 )
 
 NONCES_USED = "cosigner-nonces-used"
-"""A node has signed another request with these nonces of an outsider, who has one secret half for each."""
+"""The code for a request that reuses an external signer's nonces from another request that this node signed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Offers:
-    """What outsiders brought.
+    """The contributions of external signers to a request.
 
     Attributes:
-        signers: for each quorum whose outsiders all committed: they, with their public nonces.
-        signatures: of each outsider that signed a plain leaf: one signature (64 bytes) per task.
+        signers: for each quorum whose external signers have all committed, those signers and their nonces.
+        signatures: for each external signer of a single-key leaf, one signature (64 bytes) per task.
     """
 
     signers: Mapping[frozenset[int], tuple[Signer, ...]] = field(default_factory=dict)
@@ -40,12 +41,12 @@ class Offers:
 
     @property
     def pubnonces(self) -> frozenset[bytes]:
-        """Every public nonce to which an outsider committed."""
+        """Every public nonce that an external signer has committed to."""
         signers = (signer for outside in self.signers.values() for signer in outside)
         return frozenset(pubnonce for signer in signers for pubnonce in signer.pubnonces)
 
     def quorums(self, route: Route) -> tuple[frozenset[int], ...] | None:
-        """Who may sign together now, the preferred first; None where any `least` nodes or more may."""
+        """Return the quorums that can sign now, preferred first, or None if any `route.least` or more nodes can."""
         if route.quorums is None:
             return None
         if route.group.gives_nonces:
@@ -59,7 +60,7 @@ class Offers:
         )
 
     def of(self, quorum: frozenset[int], route: Route) -> tuple[Signer, ...]:
-        """The outsiders of a quorum as signers."""
+        """Return the external signers of a quorum."""
         if route.group.gives_nonces:
             return self.signers.get(quorum, ())
         return tuple(Signer(participant, ()) for participant in sorted(quorum - route.nodes))
@@ -68,10 +69,11 @@ class Offers:
 def read_offers(
     psbt: bytes, spend: Spend, wallet: Wallet, route: Route, tasks: tuple[SigningTask, ...]
 ) -> Offers:
-    """What outsiders brought to this request. Raises PsbtRefused for half-filled or malformed fields.
+    """Read the external signers' contributions from a PSBT. Raises PsbtRefused for incomplete or malformed
+    fields.
 
     Args:
-        tasks: the signing tasks, where they do not depend on who signs.
+        tasks: the signing tasks, if they do not depend on who signs.
     """
     outsiders = route.outsiders
     if not outsiders:
@@ -79,17 +81,17 @@ def read_offers(
     keys = {participant: key.public_key for participant, key in enumerate(participant_keys(wallet.charter))}
     if not route.group.gives_nonces:
         return Offers(signatures=_signatures(psbt, spend, wallet, route, tasks))
-    found = {}
-    several = [quorum for quorum in route.quorums or () if quorum - route.nodes]
-    leaves = [route.leaf_for(quorum) for quorum in several]
+    committed = {}
+    quorums = [quorum for quorum in route.quorums or () if quorum - route.nodes]
+    leaves = [route.leaf_for(quorum) for quorum in quorums]
     ways = [(_key(wallet, leaf), leaf) for leaf in leaves]
-    for quorum, contributions in zip(several, read_ways(psbt, wallet.public, spend, ways), strict=True):
+    for quorum, contributions in zip(quorums, read_ways(psbt, wallet.public, spend, ways), strict=True):
         outside = sorted(quorum - route.nodes)
-        said = {one.public_key: one for one in contributions}
-        given = [said[keys[p]].pubnonces if keys[p] in said else () for p in outside]
+        by_key = {part.public_key: part for part in contributions}
+        given = [by_key[keys[p]].pubnonces if keys[p] in by_key else () for p in outside]
         if all(given) and all(map(route.group.takes_nonces, given)):
-            found[quorum] = tuple(Signer(p, nonces) for p, nonces in zip(outside, given, strict=True))
-    return Offers(found)
+            committed[quorum] = tuple(Signer(p, nonces) for p, nonces in zip(outside, given, strict=True))
+    return Offers(committed)
 
 
 def _key(wallet: Wallet, leaf: Leaf | None) -> WalletKey:
@@ -101,10 +103,10 @@ def _signatures(
 ) -> dict[int, tuple[bytes, ...]]:
     keys = participant_keys(wallet.charter)
     by_input = read_script_signatures(psbt, spend, tasks)
-    found = {}
+    signatures = {}
     for participant in sorted(route.outsiders):
         children = [WalletKey(keys[participant]).child(task.path)[0].xonly() for task in tasks]
         given = [signed.get(child) for signed, child in zip(by_input, children, strict=True)]
         if None not in given:
-            found[participant] = tuple(one for one in given if one is not None)
-    return found
+            signatures[participant] = tuple(signature for signature in given if signature is not None)
+    return signatures

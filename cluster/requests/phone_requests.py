@@ -1,7 +1,8 @@
-"""Errands: what a phone asks of the wallet on the first device, which knows the coins.
+"""Requests from a phone to the wallet on the first device, which tracks the UTXOs.
 
-Both ends sign with their identity keys, so the door between them can neither pay nor answer. An answer is bound to its
-question. To pay takes a token that the wallet made for one draft and takes once, so no errand needs a clock.
+Both ends sign with their identity keys, so the gateway between them can forge neither a payment nor a reply.
+Each reply is bound to its request. Paying takes a single-use token that the wallet issued for one draft, so no
+request depends on a clock.
 """
 
 from __future__ import annotations
@@ -19,49 +20,51 @@ from cluster.roster.roster import Roster
 from curve import tagged_hash
 
 NEWEST = 100
-"""So many lines of history are told."""
+"""The most history entries in a reply."""
 
 MOST_SATS = 21 * 10**14
 
-_ASKS, _ANSWERS = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
+_REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
 
 Sats = Annotated[int, Meta(ge=0, le=MOST_SATS)]
 Seconds = Annotated[int, Meta(ge=0, le=2**36)]
 Words = Annotated[str, Meta(max_length=400)]
 
 
-class _Said(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class _Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     pass
 
 
-class Look(_Said, frozen=True, tag="look"):
-    """What does the wallet hold?"""
+class Look(_Payload, frozen=True, tag="look"):
+    """A request for the wallet's balance and history."""
 
 
-class Draw(_Said, frozen=True, tag="draw"):
-    """Draft this payment, at a fee for so many blocks; nobody is asked yet."""
+class Draw(_Payload, frozen=True, tag="draw"):
+    """A request to draft a payment with a confirmation target of `within` blocks. No node is asked yet."""
 
     to: Annotated[str, Meta(max_length=8_192)]
     sats: Sats
     within: Annotated[int, Meta(ge=1, le=1008)]
 
 
-class Pay(_Said, frozen=True, tag="pay"):
-    """Ask the nodes for the draft of this token, and send it."""
+class Pay(_Payload, frozen=True, tag="pay"):
+    """A request to have the draft with this token signed and broadcast."""
 
     token: Bytes16
 
 
-class PhoneRequest(_Said, frozen=True):
-    """One question about one wallet; the nonce tells its answer from an older one."""
+class PhoneRequest(_Payload, frozen=True):
+    """One request about one wallet. The nonce distinguishes its reply from older ones."""
 
     wallet_id: Bytes32
     nonce: Bytes16
     wish: Look | Draw | Pay
 
 
-class Movement(_Said, frozen=True):
-    """What came or went; `state` is `confirmed`, `waiting`, or that of a payment which was not sent."""
+class Movement(_Payload, frozen=True):
+    """One history entry. `state` is `confirmed`, `waiting` (unconfirmed), or the state of a payment not yet
+    broadcast.
+    """
 
     txid: Words
     sats: Annotated[int, Meta(ge=-MOST_SATS, le=MOST_SATS)]
@@ -70,8 +73,8 @@ class Movement(_Said, frozen=True):
     words: Words
 
 
-class Holdings(_Said, frozen=True, tag="holdings"):
-    """Balance and history, the newest first; `trouble` says why the chain was not heard."""
+class Holdings(_Payload, frozen=True, tag="holdings"):
+    """The balance and history, newest first. `trouble` says why the chain backend could not be reached."""
 
     ready_sats: Sats
     waiting_sats: Sats
@@ -82,20 +85,20 @@ class Holdings(_Said, frozen=True, tag="holdings"):
     history: Annotated[tuple[Movement, ...], Meta(max_length=NEWEST)]
 
 
-class Drawn(_Said, frozen=True, tag="drawn"):
-    """A draft, which the phone reads itself; `paid_s` is when the same was last paid (0: never)."""
+class Drawn(_Payload, frozen=True, tag="drawn"):
+    """A drafted payment, which the phone parses itself. `paid_s` is when an equal one was last made (0: never)."""
 
     token: Bytes16
     psbt: bytes
     paid_s: Seconds
 
 
-class Taken(_Said, frozen=True, tag="taken"):
-    """The payment is on the wallet's disk, and goes on without the phone."""
+class Taken(_Payload, frozen=True, tag="taken"):
+    """Confirmation that the wallet has stored the payment and will complete it without the phone."""
 
 
-class Declined(_Said, frozen=True, tag="declined"):
-    """Why not, in one line."""
+class Declined(_Payload, frozen=True, tag="declined"):
+    """A refusal, with its reason in one line."""
 
     words: Words
 
@@ -104,57 +107,67 @@ Result = Holdings | Drawn | Taken | Declined
 Wanted = TypeVar("Wanted", Holdings, Drawn, Taken)
 
 
-class _Answer(_Said, frozen=True):
+class _Answer(_Payload, frozen=True):
     result: Result
 
 
-class _Signed(_Said, frozen=True):
+class _Signed(_Payload, frozen=True):
     sender: Bytes32
     body: bytes
     signature: Bytes64
 
 
 def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:
-    """As it travels."""
-    return _signed(phone_request, identity, _ASKS + roster.cluster_id)
+    """Return the signed and encoded request."""
+    return _sign(phone_request, identity, _REQUEST_DOMAIN + roster.cluster_id)
 
 
 def read_phone_request(data: bytes, roster: Roster) -> tuple[bytes, PhoneRequest]:
-    """Who asks (identity key), and what; AuthenticationError unless a node or a person of the roster signed it."""
+    """Verify a request and return its sender's identity key and content.
+
+    Raises AuthenticationError unless a node or approver in the roster signed it.
+    """
     try:
-        signed = _opened(data, _ASKS + roster.cluster_id)
+        signed = _verify(data, _REQUEST_DOMAIN + roster.cluster_id)
         if roster.role_of(signed.sender) in {"node", "person"}:
             return signed.sender, decode(signed.body, PhoneRequest)
     except (ValueError, BadSignatureError):
         pass
-    raise AuthenticationError("this is not an errand of a device of this cluster")
+    raise AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
 
 
 def write_result(result: Result, question: bytes, identity: Identity) -> bytes:
-    """The answer to exactly these bytes."""
-    return _signed(_Answer(result), identity, _ANSWERS + tagged_hash("assent/errand", question))
+    """Return the signed reply, bound to the exact request bytes in `question`."""
+    return _sign(_Answer(result), identity, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
 
 
 def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]) -> tuple[bytes, Wanted]:
-    """Which client answers (identity key), and what; Refused with its reason, PeerError for anything else."""
+    """Verify a reply and return the client's identity key and the result.
+
+    Raises:
+        Refused: the wallet declined the request.
+        PeerError: the reply is malformed, of the wrong kind, or not signed by a client in the roster.
+    """
     try:
-        signed = _opened(data, _ANSWERS + tagged_hash("assent/errand", question))
+        signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
         result = decode(signed.body, _Answer).result if roster.client(signed.sender) else None
     except (ValueError, BadSignatureError):
         result = None
     if isinstance(result, Declined):
-        raise Refused(f"the first device says: {one_line(result.words)}")
+        raise Refused(f"the first device declined: {one_line(result.words)}", code="wallet-declined")
     if not isinstance(result, kind):
-        raise PeerError("the answer is not from the first device's wallet")
+        raise PeerError(
+            "the reply is invalid or was not signed by the first device's wallet", code="malformed-reply"
+        )
     return signed.sender, result
 
 
-def _signed(said: _Said, identity: Identity, context: bytes) -> bytes:
-    body = encode(said)
+def _sign(payload: _Payload, identity: Identity, context: bytes) -> bytes:
+    body = encode(payload)
     return encode(_Signed(identity.public, body, identity.sign(context + body)))
 
 
-def _opened(data: bytes, context: bytes) -> _Signed:
+def _verify(data: bytes, context: bytes) -> _Signed:
     signed = decode(data, _Signed)
     VerifyKey(signed.sender).verify(context + signed.body, signed.signature)
     return signed

@@ -1,7 +1,7 @@
-"""Changes of a policy: what names one, who may agree to it or cancel it, and what it still lacks.
+"""Rules for policy changes: their ids, who may consent or cancel, and which consents are missing.
 
-Pure, and the same at the node that changes and at everybody who is asked: each computes the id, the difference and
-the rule from the texts themselves.
+The proposing node and every party that is asked run this same code, and each computes the id, diff and rule
+from the texts itself.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from policy.profile.wording import duration
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What a change's id binds: wallet id, node, the digest in force, the new one, its version, when, and a nonce."""
+    """The fields that a change id commits to. `base_digest` is the active profile's digest, and `digest` the
+    new one's.
+    """
 
     wallet_id: bytes
     node: bytes
@@ -33,7 +35,7 @@ class Terms:
 
     @property
     def id(self) -> bytes:
-        """The 32 bytes that consents bind."""
+        """The change id (32 bytes), which consents refer to."""
         return tagged_hash(
             "assent/policy/change",
             self.wallet_id,
@@ -47,9 +49,9 @@ class Terms:
 
 
 def terms_of(message: Message) -> Terms:
-    """The terms of the change that a node announces in this letter; who signed it is checked elsewhere."""
+    """Return the terms of the change announced in a message. The caller must check the sender."""
     body, header = message.body, message.header
-    assert isinstance(body, PolicyChange)  # the kind of the letter says so
+    assert isinstance(body, PolicyChange)  # guaranteed by the message's kind
     return Terms(
         header.wallet_id,
         header.sender,
@@ -63,7 +65,7 @@ def terms_of(message: Message) -> Terms:
 
 @dataclass(frozen=True, slots=True)
 class Consent:
-    """Who agrees to which change, or cancels it."""
+    """One party's consent to a change or, if `yes` is False, its cancellation."""
 
     who: bytes
     change_id: bytes
@@ -71,25 +73,25 @@ class Consent:
 
 
 def rule_of(profile: Profile) -> ChangeRule:
-    """The rule by which a profile may be loosened: its own, and whatever its base asks beyond that."""
+    """Return the rule for loosening a profile: its own, combined with any stricter demands of its base."""
     rule = profile.change
     if profile.base is None:
         return rule
-    below = rule_of(profile.base)
-    counts = dict(below.people.groups)
+    base_rule = rule_of(profile.base)
+    counts = dict(base_rule.people.groups)
     for role, count in rule.people.groups:
         counts[role] = max(count, counts.get(role, 0))
     return ChangeRule(
-        tuple(sorted({*rule.nodes, *below.nodes})),
+        tuple(sorted({*rule.nodes, *base_rule.nodes})),
         People(tuple(sorted(counts.items()))),
-        max(rule.cooldown_ms, below.cooldown_ms),
-        tuple(sorted({*rule.cancel, *below.cancel})),
+        max(rule.cooldown_ms, base_rule.cooldown_ms),
+        tuple(sorted({*rule.cancel, *base_rule.cancel})),
         rule.line,
     )
 
 
 def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:
-    """The roles of a node or a person of the roster; none for anybody else."""
+    """Return the roles of a node or approver in the roster, or nothing for anyone else."""
     node = roster.node(identity)
     if node is not None:
         return (node.role,)
@@ -97,22 +99,24 @@ def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:
 
 
 def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
-    """Whether somebody's yes counts; those who must agree may cancel, and so may the roles named for it."""
+    """Return True if `who` may consent (`yes`) or cancel. Those who must consent may cancel, as may the
+    `cancel` roles.
+    """
     asked = set(rule.nodes) if roster.node(who) is not None else {role for role, _ in rule.people.groups}
     return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
 
 
 def hopeless(rule: ChangeRule, roster: Roster) -> str:
-    """What a rule asks for that the roster cannot give, in words, and "" where there is nothing.
+    """Describe the consents that a rule needs but the roster cannot provide, or return "" if there are none.
 
-    Under such a rule nothing could ever be loosened again, by anybody.
+    Under such a rule, the profile could never be loosened again.
     """
     everybody = {entry.identity for entry in (*roster.nodes, *roster.people)}
     return "; ".join(lacking(rule, roster, everybody))
 
 
 def lacking(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iterator[str]:
-    """Whose consent is still missing, in words; `agreed` holds the node's own owner too."""
+    """Yield a description of each missing consent. `agreed` must include the proposing node."""
     nodes = {node.role for node in roster.nodes if node.identity in agreed}
     for role in rule.nodes:
         if role not in nodes:
@@ -125,45 +129,49 @@ def lacking(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iter
 
 
 def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
-    """What a signed consent says about a change at `node`; BadMessage unless a node or person of ours gave it.
+    """Return the consent in a verified message about a change at `node`.
 
-    The letter may have come by any way: its signature was checked when it was opened, and it binds the change.
+    Raises BadMessage unless it is from a node or approver of this cluster. How it arrived does not matter,
+    since its signature covers the change id.
     """
     body, header = message.body, message.header
     if not isinstance(body, PolicyConsent) or header.cluster_id != roster.cluster_id:
-        raise BadMessage("change-form", "it is no consent of this cluster's")
+        raise BadMessage("change-form", "the message is not a policy consent of this cluster")
     if body.node != node:
-        raise BadMessage("change-node", "it is about another node's policy")
+        raise BadMessage("change-node", "the consent is for another node's policy")
     if roster.role_of(header.sender) not in {"node", "person"}:
-        raise BadMessage("change-stranger", "only nodes and people agree to a policy")
+        raise BadMessage("change-stranger", "only a node or an approver can consent to a policy change")
     return Consent(header.sender, body.change_id, body.yes)
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What was read in both texts: the difference, and the rule of the one in force."""
+    """The result of comparing the profiles of a change: the diff, and the active profile's rule for changes."""
 
     diff: Diff
     rule: ChangeRule
 
 
 def read_change(change: PolicyChange, read: ReadTexts) -> Reading:
-    """Read both texts; BadMessage unless they load and are what the digests say."""
+    """Parse and compare both profiles of a change. Raises BadMessage unless they load and match their digests."""
     try:
         old = read(change.old_text, change.old_base)
         new = read(change.text, change.base)
     except ValueError:
-        raise BadMessage("change-text", "the texts of the change do not load here") from None
+        raise BadMessage("change-text", "the profiles in the change cannot be loaded") from None
     if (old.digest, new.digest) != (change.base_digest, change.digest):
-        raise BadMessage("change-digest", "the texts are not what the digests say")
+        raise BadMessage("change-digest", "the profiles in the change do not match their digests")
     return Reading(compare(old, new), rule_of(old))
 
 
 def in_words(reading: Reading) -> tuple[str, ...]:
-    """What would change, line by line, and how long it waits."""
-    changes = (f"{one.direction.value}: {one.text}" for one in reading.diff.changes)
-    return (*changes, f"in force {duration(reading.rule.cooldown_ms)} after it was proposed, at the earliest")
+    """Describe a change with one line per difference, followed by its cooldown."""
+    changes = (f"{change.direction.value}: {change.text}" for change in reading.diff.changes)
+    return (
+        *changes,
+        f"takes effect {duration(reading.rule.cooldown_ms)} after it was proposed, at the earliest",
+    )
 
 
 ReadTexts = Callable[[str, str], Profile]
-"""Types a profile's text and its base's (empty: none); ValueError when it does not load."""
+"""Parses a profile's text and its base's text (empty if none). Raises ValueError if it is invalid."""

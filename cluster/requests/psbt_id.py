@@ -1,7 +1,8 @@
-"""The PSBT id: what a person's approval covers.
+"""The PSBT id, which identifies what an owner's or approver's approval covers.
 
-The spend id covers the transaction only. A PSBT says more, such as the proof that an output pays an invoice, and both
-people and policies decide by that. So an approval holds for one PSBT, in whichever request it comes.
+The spend id covers only the transaction. A PSBT contains more, such as the proof that an output pays an
+invoice, and both users and policies rely on that. So an approval is valid for one PSBT, in any request that
+contains it.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ _SIGNING_FIELDS = frozenset({b"\x14", b"\x1b", b"\x1c"})
 def psbt_id(wallet: Wallet, leaf: str, psbt: bytes) -> bytes:
     """Hash the wallet, the leaf and every byte of the PSBT except co-signers' nonces and signatures.
 
-    Those are left out because a co-signer that restarts must commit anew, which changes nothing that anybody approved.
+    Those are left out because a co-signer that restarts must commit again, which changes nothing that was
+    approved.
     """
     route = wallet.routes.get(leaf)
     content = _without_signing_fields(psbt) if route is not None and route.outsiders else psbt

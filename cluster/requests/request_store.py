@@ -1,8 +1,8 @@
-"""Requests as a machine keeps them: those in work whole, the ended ones in a few words; and what one client may have.
+"""The requests that a machine keeps in memory, and the quota on each client.
 
-Everybody may end requests by the thousand, each with half a megabyte of PSBT. So an ended one keeps neither PSBT
-nor Subject, only its trace: now, for an hour after it failed (somebody may ask why) or at once after it was signed;
-at a start, without being read at all.
+A client can create thousands of requests, each with half a megabyte of PSBT. So an ended request is reduced to
+a small trace without its PSBT or Subject. That happens as soon as it is signed, or an hour after it failed,
+since someone may ask why. During replay it happens without parsing the PSBT.
 """
 
 from __future__ import annotations
@@ -23,30 +23,32 @@ from cluster.requests.subject import Subject
 from cluster.wallets.charter import Charter
 
 FAILED_WINDOW_MS = 3_600_000
-"""How long failed requests count, and are kept whole: one hour."""
+"""How long a failed request counts against its client and is kept in full: one hour."""
 
 MAY_BE_SIGNED = "may-be-signed"
-"""The state of a request at a node that has given its part."""
+"""The state of a request at a node that has sent its partial signatures."""
 
 HALFWAY = frozenset({MAY_BE_SIGNED, Told.COSIGNING})
-"""The states of what some have signed and others have not: it never expires, so it is kept whole until it ends."""
+"""The states of a partly signed request. It never expires, so it is kept in full until it ends."""
 
 HALFWAY_WINDOW_MS = 30 * 86_400_000
-"""How long that counts against its client: thirty days, as the last signer may never sign."""
+"""How long a partly signed request counts against its client, since the last signer may never sign: 30 days."""
 
 SPARE_SESSIONS = 30
-"""How many sessions of one request there may be beyond the n-t+1 that robust signing needs: nodes restart."""
+"""The sessions allowed per request beyond the n-t+1 that robust signing needs, to allow for node restarts."""
 
 
 def most_sessions(charter: Charter) -> int:
-    """How many sessions of one request a coordinator orders, and how many a node signs in for it."""
+    """Return the most sessions of one request that a coordinator may order and a node signs for it."""
     return SPARE_SESSIONS + max(charter.n - charter.t, 0) + 1
 
 
 def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -> bool:
-    """Whether a node that `signed` in so many sessions, of them so many `ordered` by one, signs no more for that one.
+    """Return True if a node must sign no more sessions of a request for one coordinator.
 
-    Who ordered those of earlier runs is unknown: when they are too many, each still has what robust signing needs.
+    `signed` counts all of the node's sessions, and `ordered` those for this coordinator in this run. It is
+    unknown who ordered the sessions of earlier runs, so even if there are too many, each coordinator keeps the
+    n-t+1 that it needs.
     """
     most = most_sessions(charter)
     spare = signed < most * max(1, coordinators)
@@ -55,10 +57,10 @@ def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """What one client may have: so many and so many bytes open, the same of thirty days signed by some and not by all,
-    and the same that failed within the hour.
+    """The limits on one client's requests, by count and by bytes. A client that reaches one gets Busy.
 
-    The first two are kept whole in memory, and each is on the disk for good; with more, the client is answered Busy.
+    They apply to open requests, to partly signed ones of the last 30 days (`halfway`), and to those that failed
+    in the last hour. The first two are kept in full in memory, and every request stays on disk for ever.
     """
 
     open: int = 1_000
@@ -70,14 +72,14 @@ class Quota:
 
 
 class HasQuota(Protocol):
-    """A machine that keeps requests within a quota."""
+    """Anything that limits requests by a `Quota`."""
 
     quota: Quota
 
 
 @dataclass(slots=True)
 class Trace:
-    """What is left of a request."""
+    """The summary that is kept of an ended request."""
 
     request_id: bytes
     wallet_id: bytes
@@ -89,23 +91,23 @@ class Trace:
 
 
 class Whole(Protocol):
-    """A request with its Subject: a node's ticket, a coordinator's job."""
+    """A request that is kept in full with its Subject, such as a node's ticket or a coordinator's job."""
 
     @property
     def subject(self) -> Subject:
-        """What it is about."""
+        """The parsed request."""
 
     @property
     def request(self) -> SignedMessage:
-        """The client's letter."""
+        """The client's signed request."""
 
     @property
     def made_at_ms(self) -> int:
-        """When it came."""
+        """The wall time at which the request arrived."""
 
     @property
     def state(self) -> str:
-        """How far it is."""
+        """The state of the request."""
 
 
 def _is_hex(text: str) -> bool:
@@ -124,9 +126,9 @@ class _Failure:
 
 
 class RequestStore(Generic[W, T]):
-    """The requests of one machine, by request id.
+    """The requests of one machine by id: in full (`whole`) or as traces (`ended`).
 
-    So long after it has expired an ended one is kept in memory (`kept_ms`); then a snapshot may put it away.
+    A trace stays in memory for `kept_ms` after its request expires, and can then be archived by a snapshot.
     """
 
     def __init__(self, traced: Callable[[W], T], chain: RecordLog) -> None:
@@ -137,57 +139,57 @@ class RequestStore(Generic[W, T]):
         self.ended: dict[bytes, T] = {}
         self.away: Counter[str] = Counter()
         self.chosen: frozenset[bytes] = frozenset()
-        self._traced = traced
+        self._make_trace = traced
         self._failures: dict[bytes, list[_Failure]] = {}
-        self._leaving: list[tuple[int, bytes]] = []
+        self._expiries: list[tuple[int, bytes]] = []
 
     def add(self, item: W) -> None:
-        """One that is new."""
+        """Add a new request."""
         self.whole[item.subject.request_id] = item
 
     def failed(self, item: W, until_ms: int) -> None:
-        """It came to nothing: it counts against its client, and is kept whole until then."""
+        """Count a failed request against its client, and keep it in full until `until_ms`."""
         subject = item.subject
         self.count_failure(subject.client, subject.request_id, item.made_at_ms, len(item.request.letter))
         self.keep_until(subject.request_id, until_ms)
 
     def count_failure(self, client: bytes, request_id: bytes, made_at_ms: int, size: int) -> None:
-        """A request of so many bytes came to nothing."""
+        """Count a failed request of `size` bytes against its client."""
         self._failures.setdefault(client, []).append(_Failure(request_id, made_at_ms, size))
 
     def keep_until(self, request_id: bytes, until_ms: int) -> None:
-        """Keep one that has failed whole until then."""
-        heapq.heappush(self._leaving, (until_ms, request_id))
+        """Keep a failed request in full until `until_ms`."""
+        heapq.heappush(self._expiries, (until_ms, request_id))
 
     def keep_on(self, request_id: bytes) -> None:
-        """It is open again: nothing is to be swept at the time at which it would have left."""
-        self._leaving = [one for one in self._leaving if one[1] != request_id]
-        heapq.heapify(self._leaving)
+        """Cancel the scheduled end of a failed request that was reopened."""
+        self._expiries = [expiry for expiry in self._expiries if expiry[1] != request_id]
+        heapq.heapify(self._expiries)
 
     def forgive(self, client: bytes, request_id: bytes) -> None:
-        """It did not fail after all."""
-        kept = [f for f in self._failures.get(client, []) if f.request_id != request_id]
-        self._failures[client] = kept
+        """Stop counting a request as failed."""
+        remaining = [f for f in self._failures.get(client, []) if f.request_id != request_id]
+        self._failures[client] = remaining
 
     def end(self, item: W) -> None:
-        """Keep no more than its trace."""
+        """Replace a request with its trace."""
         if self.whole.pop(item.subject.request_id, None) is not None:
-            self.ended[item.subject.request_id] = self._traced(item)
+            self.ended[item.subject.request_id] = self._make_trace(item)
 
     def due(self, wall_ms: int) -> Iterator[bytes]:
-        """The requests that were to be kept until now; each is named once."""
-        while self._leaving and self._leaving[0][0] <= wall_ms:
-            yield heapq.heappop(self._leaving)[1]
+        """Yield, once each, the ids of the failed requests whose retention has ended."""
+        while self._expiries and self._expiries[0][0] <= wall_ms:
+            yield heapq.heappop(self._expiries)[1]
 
     def sweep(self, wall_ms: int) -> None:
-        """End what failed long enough ago; what is open again stays."""
+        """End the failed requests whose retention has ended, unless they were reopened."""
         for request_id in self.due(wall_ms):
             item = self.whole.get(request_id)
             if item is not None and item.state not in {Told.OPEN, *HALFWAY}:
                 self.end(item)
 
     def crowded(self, client: bytes, wall_ms: int) -> bool:
-        """Whether a client has too much open or halfway, or too much that failed lately, to be listened to."""
+        """Return True if a client has reached its quota of open, partly signed or recently failed requests."""
         failures = [f for f in self._failures.get(client, []) if f.made_at_ms > wall_ms - FAILED_WINDOW_MS]
         self._failures[client] = failures
         mine = [item for item in self.whole.values() if self._client(item) == client]
@@ -208,21 +210,21 @@ class RequestStore(Generic[W, T]):
     def _client(self, item: W) -> bytes:
         return item.subject.client
 
-    # What only the disk still knows.
+    # Archived requests.
 
     def trace(self, request_id: bytes) -> T | None:
-        """What is left of a request that has ended; None where none of this id has."""
+        """Return the trace of an ended request, from memory or disk. Return None if it is unknown or has not ended."""
         if request_id in self.whole or request_id in self.ended:
             return self.ended.get(request_id)
-        trace = self._recall(request_mark(request_id))
+        trace = self._load_trace(request_mark(request_id))
         return None if trace is None or trace.request_id != request_id else trace
 
     def traces(self, prefix: str) -> Iterator[T]:
-        """Those of the ended requests whose ids begin with these hex digits."""
+        """Yield the traces of the ended requests whose ids begin with the hex `prefix`."""
         yield from (trace for request_id, trace in self.ended.items() if request_id.hex().startswith(prefix))
-        whole = prefix[: len(prefix) // 2 * 2]
-        for mark in self.chain.requests(bytes.fromhex(whole)[:16]) if _is_hex(prefix) else ():
-            trace = self._recall(mark)
+        full_bytes = prefix[: len(prefix) // 2 * 2]
+        for mark in self.chain.requests(bytes.fromhex(full_bytes)[:16]) if _is_hex(prefix) else ():
+            trace = self._load_trace(mark)
             if (
                 trace is not None
                 and trace.request_id not in self.ended
@@ -231,44 +233,41 @@ class RequestStore(Generic[W, T]):
             ):
                 yield trace
 
-    def _recall(self, mark: bytes) -> T | None:
-        """Read again what the records say of a request that was put away."""
+    def _load_trace(self, mark: bytes) -> T | None:
+        """Rebuild the trace of an archived request from its records."""
         records = tuple(self.chain.find(mark))
         if not records:
             return None
-        alone = self._another()
+        scratch = self._another()
         for record in reversed(records):
-            alone.apply(read(record), record.wallet_id)
-        for item in list(alone.whole.values()):
-            alone.end(item)
-        return next(iter(alone.ended.values()), None)
+            scratch.apply(read(record), record.wallet_id)
+        for item in list(scratch.whole.values()):
+            scratch.end(item)
+        return next(iter(scratch.ended.values()), None)
 
     def _another(self) -> RequestStore[W, T]:
-        """An empty shelf of the same kind, on which one request is read again."""
+        """Return an empty store of the same type, in which to replay one request."""
         raise NotImplementedError
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change the state by one record: as it is noted, and again when a restart reads it."""
+        """Apply one record to the state, live or during replay."""
         raise NotImplementedError
 
     def keeps(self, request_id: bytes) -> bool:
-        """Whether a request stays in memory once those that were chosen are put away."""
+        """Return True if a request stays in memory once those in `chosen` are archived."""
         return request_id in self.whole or (request_id in self.ended and request_id not in self.chosen)
 
-    def put_away(self, kept: SnapshotRecord) -> None:
-        """From here on only the disk knows those that were chosen.
-
-        When records are read again none is: what was put away is not among them.
-        """
+    def put_away(self, snapshot: SnapshotRecord) -> None:
+        """Drop the requests in `chosen` from memory. During replay there are none, since they were never loaded."""
         for request_id in self.chosen:
             del self.ended[request_id]
-        self.chosen, self.away = frozenset(), Counter(dict(kept.ended))
+        self.chosen, self.away = frozenset(), Counter(dict(snapshot.ended))
 
     def counts_away(self) -> Counter[str]:
-        """How many requests are in which state, of those put away and those that were chosen."""
+        """Return the number of requests by state among those archived or chosen for archiving."""
         return self.away + Counter(self.ended[request_id].state for request_id in self.chosen)
 
     def counts(self) -> Counter[str]:
-        """How many requests are in each state."""
+        """Return the number of requests in each state, including archived ones."""
         states = [item.state for item in self.whole.values()] + [t.state for t in self.ended.values()]
         return Counter(states) + self.away

@@ -1,4 +1,4 @@
-"""How often a client may try a payment out: within the hour as often as its requests may fail."""
+"""The rate limit on a client's trials and queries, equal to its hourly limit of failed requests."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from cluster.requests.request_store import FAILED_WINDOW_MS, HasQuota
 
 
 class Tries:
-    """When each client tried something; in memory only."""
+    """The times of each client's recent attempts. They are kept in memory only."""
 
     def __init__(self, request_store: HasQuota) -> None:
         self._request_store = request_store
         self._at_ms: dict[bytes, list[int]] = {}
 
     def one_more(self, client: bytes, now_ms: int) -> bool:
-        """Whether it may try once more; then that is counted."""
+        """Count an attempt and return True, or return False if the client has reached its hourly limit."""
         most = self._request_store.quota.failed
         tried = [at_ms for at_ms in self._at_ms.get(client, []) if at_ms > now_ms - FAILED_WINDOW_MS]
         self._at_ms[client] = [*tried, now_ms][:most]

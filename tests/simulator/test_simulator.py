@@ -81,9 +81,9 @@ def _always_two_lives(_: Lives, said: Statement) -> Doubt:
 BROKEN = {
     "nobody compares": (HeadHandler, "_compare", lambda *_: None, "was not noticed"),
     "quarantine holds nothing": (HeadHandler, "held", lambda *_: None, "signed in quarantine"),
-    "budgets stay": (HeadHandler, "_exhaust", lambda *_: None, "with its old budgets"),
-    "nodes give nothing back": (HoldingHandler, "_tell_wallet", lambda *_: None, "was not signed"),
-    "every peer looks like two": (Lives, "_fork", _always_two_lives, "which did nothing"),
+    "budgets stay": (HeadHandler, "_exhaust_budgets", lambda *_: None, "with its old budgets"),
+    "nodes give nothing back": (HoldingHandler, "_send_wallet", lambda *_: None, "was not signed"),
+    "every peer looks like two": (Lives, "_check_fork", _always_two_lives, "which did nothing"),
     "nobody is echoed": (BeatHandler, "_echo", lambda *_: b"", "does not hear"),
 }
 

@@ -53,7 +53,7 @@ def twin_of(world: World, name: str) -> Node:
 
 def counted(judge: PolicyJudge, wallet_id: bytes) -> tuple[Booked, ...]:
     """What the windows of the policy can see; a running node may still hold more."""
-    since_ms = judge._looks_back_to(wallet_id)
+    since_ms = judge._window_start(wallet_id)
     return tuple(entry for entry in judge.book_of(wallet_id).entries if entry.booking.at_ms >= since_ms)
 
 
@@ -85,10 +85,10 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "ended": tickets.ended | {i: trace_of(one) for i, one in tickets.whole.items() if not one.live},
         "owner's words": tickets._answers,
         "people's words": tickets.people._stated,
-        "spends spoken of": tickets._spoken_of,
+        "spends spoken of": tickets._replied_spends,
         "waits": tickets._waits,
         "outsiders' nonces": tickets.commitments._requests,
-        "notices": tickets._told,
+        "notices": tickets._notified,
         "failures": {
             (client, one)
             for client, failed in tickets._failures.items()
@@ -101,8 +101,8 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "swaps": (judge.swaps._open, judge.swaps._recent),
         "hour": judge._hour,
         "freezes": (judge.holds._own, judge.holds._frozen_ms, judge.holds._by_others),
-        "grants": (judge.grants._kept, judge.grants._known),
-        "shadow": (judge.shadow._kept, judge.shadow._known, judge.shadow._said),
+        "grants": (judge.grants._active, judge.grants._seen_ids),
+        "shadow": (judge.shadow._records, judge.shadow._recorded, judge.shadow._differences),
         "own changes": (policies.own.pending, policies.own.ended),
         "heard changes": {
             change_id: (one.terms, one.heard_at_ms, one.answered, one.ended)

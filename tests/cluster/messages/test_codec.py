@@ -181,7 +181,7 @@ def test_an_ear_hears_each_message_once_and_only_its_own() -> None:
     assert receive(said(by=message_signer(NO_ID))) == "letter-cluster"
     for i in range(100):
         assert receive(said(by=message_signer(boot=bytes([i]) * 16))) == "heard"
-    assert sum(len(boots) for boots in verifier._heard.values()) <= MessageVerifier.MAX_BOOTS
+    assert sum(len(boots) for boots in verifier._last_sequence.values()) <= MessageVerifier.MAX_BOOTS
 
 
 def test_the_largest_honest_messages_are_below_their_caps() -> None:

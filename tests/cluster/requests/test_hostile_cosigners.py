@@ -241,4 +241,4 @@ def test_orders_for_nonces_that_are_gone_cost_no_work(monkeypatch: pytest.Monkey
     assert made
     for quorum in wallet.routes[""].quorums or ():
         view.subject.tasks(quorum)
-    assert len(view.subject._tasks) <= subjects._MOST_WAYS_KEPT
+    assert len(view.subject._tasks) <= subjects._MAX_CACHED_LEAVES
