@@ -140,7 +140,7 @@ class Node(Handlers):
         ended, deeds, booked = tickets.counts_away(), self.heads.deeds, self._judge.choose(now)
         turn.store(
             snapshot_of(
-                self._chain.standing(),
+                self._log.standing(),
                 turn.head,
                 self._needs,
                 at_ms=now.wall_ms,

@@ -139,7 +139,7 @@ def person_freezes(cluster: LocalCluster, tmp_path: Path, psbt: bytes) -> None:
     assert "policy-frozen" in refused.talk
     thaw = cluster.run("home", "thaw", "--yes", passphrase=True)
     assert thaw.code == 3
-    assert "nobody can end that" in thaw.talk + str(thaw.facts)
+    assert "cannot be ended early" in thaw.talk + str(thaw.facts)
     everywhere = cluster.run("phone", "freeze", "--everywhere", passphrase=True)
     assert everywhere.code == 0, everywhere
     assert "offline: frozen, 72h00min left" in everywhere.talk
@@ -186,7 +186,7 @@ def rescued(tmp_path: Path, seed_phrases: Mapping[str, str], backup_file: Path) 
             # Of a 2-of-3 one peer is left, and two would have to vouch for what is lost: the owner does.
             ended = new.run(name, "quarantine", "end", "--yes", passphrase=True)
             # A slow machine has waited long enough by itself.
-            assert ended.code == 0 or "in no question" in str(ended.facts)
+            assert ended.code == 0 or "not in quarantine" in str(ended.facts)
         asking = new.begin(
             "home", "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB",
             "--listen", where, "--timeout", "90s",

@@ -183,7 +183,7 @@ def test_the_number_of_the_asking_device_is_taken_over(handler: Callable[..., Vi
     at.phone.reads("Type the six digits")
     at.phone.type("The number that home shows", "000 001")
     at.phone.press("Approve")
-    at.phone.reads("is this the right request?")
+    at.phone.reads("check that this is the right request")
     at.phone.type("The number that home shows", request_number(view.subject.request_id))
     at.phone.press("Approve")
     at.phone.sees("You approved it")

@@ -127,7 +127,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert run(["grant", "list", *AT_NODE]) == 0
     assert capsys.readouterr().out == "nothing is granted here\n"
     assert run([*MAKE, "--must-sign", "nobody", *AT_NODE, *PASS]) == 3
-    assert "not one node alone has the role nobody" in said(capsys)
+    assert "exactly one node must have the role nobody" in said(capsys)
     assert run([*MAKE, *AT_NODE, "--passphrase-file", "bad"]) == 7
     assert "grant" not in kinds(home)
     capsys.readouterr()
@@ -163,8 +163,8 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
         ("--until", "9999-12-31", "--until: write the last day"),
         ("--payments", "0", "--payments"),
         ("--wallet", "other", "--wallet: name one"),
-        ("--until", "2020-01-01", "over already"),
-        ("--until", "2039-01-01", "more than three years ahead"),
+        ("--until", "2020-01-01", "must be in the future"),
+        ("--until", "2039-01-01", "at most three years ahead"),
     ],
 )
 def test_bad_input_grants_nothing(

@@ -62,7 +62,7 @@ def test_only_the_owner_ends_a_quarantine() -> None:
         facts, _ = handler.handle(proof_of(request, world.seats[signer].identity.sign), now, world.entropy())
         return facts["lineage"]
 
-    for wrong, said in (("", "in no question"), ("node1", "nothing is doubted")):
+    for wrong, said in (("", "not in quarantine"), ("node1", "not marked as untrusted")):
         with pytest.raises(StateError, match=said):
             end(wrong)
     with pytest.raises(UsageError, match="no node nobody"):

@@ -170,7 +170,7 @@ def test_the_copy_is_checked_and_the_backup_shown(world: World) -> None:
         "acknowledgement": wallet.acknowledgement.hex(),
     }
     assert table.send(copy)["stage"] == "complete"
-    with pytest.raises(StateError, match="not of this wallet"):
+    with pytest.raises(StateError, match="does not match this wallet"):
         table.send({**copy, "acknowledgement": wallet.recovery_data.hex()})
     [one] = listed(table.send({"do": "wallets"}), "wallets")
     assert one["descriptor"] == wallet.public.descriptor()

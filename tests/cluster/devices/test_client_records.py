@@ -69,7 +69,7 @@ def test_a_wallet_is_known_without_reading_any_request(kept: Kept) -> None:
     assert known.wallet is not None
     assert known.wallet.next_indexes == (2, 0)
     assert len(kept.asked("wages")) == 1
-    with pytest.raises(ValueError, match=rf"record {at} \(request\) makes no sense"):
+    with pytest.raises(ValueError, match=rf"record {at} \(request\) is invalid"):
         kept.asked("rent")
 
 

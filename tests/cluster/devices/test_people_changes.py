@@ -71,7 +71,7 @@ def test_a_person_reads_a_change_agrees_and_it_takes_force() -> None:
     headline, change, wait = view.lines("node0")
     assert headline.startswith("node0 wants a looser policy: version 2, ")
     assert change == "looser: `limits.amount.sent`: 50_000sat -> 60_000sat"
-    assert wait.startswith("in force 1h after")
+    assert wait.startswith("takes effect 1h after")
     assert seen(world).rights(view) == ["consent", "cancel"]
     view = says(world, pending, True)
     assert (view.state, view.heard) == ("consented", True)

@@ -101,7 +101,7 @@ def test_its_end_is_immediate() -> None:
     given = q.ordered(PAIRS[0], subject, entries)
     assert "node0" not in given
     assert q.codes("node0", q.psbt(1_000, 2)) == ("policy-grant",)
-    with pytest.raises(NothingToAnswer, match="ended before"):
+    with pytest.raises(NothingToAnswer, match="already been revoked"):
         q.end("node0", ids["node0"])
     with pytest.raises(NothingToAnswer, match="no grant"):
         q.end("node0", bytes(32))
@@ -225,14 +225,14 @@ class TestOwner:
         ("changes", "why"),
         [
             ({"wallet_id": bytes(32)}, "no such wallet"),
-            ({"must_sign": "nobody"}, "not one node alone has the role"),
-            ({"until_ms": 1}, "over already"),
-            ({"until_ms": 2**50}, "more than three years"),
-            ({"made_at_ms": 1}, "not made just now"),
-            ({"sum_sats": 0}, "not a GrantBody"),
-            ({"payments": 0}, "not a GrantBody"),
-            ({"script": b""}, "not a GrantBody"),
-            ({"must_sign": "Home\n"}, "not a GrantBody"),
+            ({"must_sign": "nobody"}, "exactly one node must have the role"),
+            ({"until_ms": 1}, "must be in the future"),
+            ({"until_ms": 2**50}, "at most three years"),
+            ({"made_at_ms": 1}, "creation time is too far"),
+            ({"sum_sats": 0}, "not a valid GrantBody"),
+            ({"payments": 0}, "not a valid GrantBody"),
+            ({"script": b""}, "not a valid GrantBody"),
+            ({"must_sign": "Home\n"}, "not a valid GrantBody"),
         ],
     )
     def test_what_makes_no_sense_is_not_granted(self, changes: dict[str, object], why: str) -> None:
@@ -251,10 +251,10 @@ class TestOwner:
         entry = next(read(r) for r in q.world.seats["node0"].disk if r.kind == "grant")
         assert isinstance(entry, GrantRecord)
         again = GrantGiven(entry.grant, entry.signature)
-        with pytest.raises(NothingToAnswer, match="known here already"):
+        with pytest.raises(NothingToAnswer, match="already has this grant"):
             q.world.answer("node0", again)
         q.end("node0", grant_id)
-        with pytest.raises(NothingToAnswer, match="known here already"):
+        with pytest.raises(NothingToAnswer, match="already has this grant"):
             q.world.answer("node0", again)
 
     def test_there_are_only_so_many(self) -> None:
@@ -268,7 +268,7 @@ class TestOwner:
             last = sign_grant(body, sign)
             grants.apply(GrantRecord(now_ms, *last), q.wallet.wallet_id)
         body = GrantBody(q.wallet.wallet_id, STRANGER, 1, now_ms + 1, 1, "", now_ms, b"\xff" * 32)
-        with pytest.raises(ValueError, match="end one first"):
+        with pytest.raises(ValueError, match="revoke one first"):
             grants.check_new(*sign_grant(body, sign), lambda _: ("role0",), now_ms)
 
 
@@ -300,14 +300,14 @@ class TestRecords:
             q.world.restart("node0")
         disk[at] = note(entry, q.wallet.wallet_id)
         disk.append(disk[at])
-        with pytest.raises(ValueError, match="stands here twice"):
+        with pytest.raises(ValueError, match="is a duplicate"):
             q.world.restart("node0")
 
     def test_the_end_of_what_was_never_granted_ends_the_start(self) -> None:
         q, _, entry = self.granted()
         disk = q.world.seats["node0"].disk
         disk.append(note(GrantRevoked(entry.at_ms, b"\x01" * 32), q.wallet.wallet_id))
-        with pytest.raises(ValueError, match="no grant of that id"):
+        with pytest.raises(ValueError, match="no grant with that id"):
             q.world.restart("node0")
 
     def test_after_a_recovery_what_was_granted_before_is_unusable(self) -> None:
@@ -375,7 +375,7 @@ class TestHandler:
         ended = self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         assert ended == {"id": given["id"], "ended": True}
         assert self.send(q, handler, {"do": "grants"}) == {"grants": []}
-        with pytest.raises(StateError, match="ended before"):
+        with pytest.raises(StateError, match="already been revoked"):
             self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         with pytest.raises(UsageError):
             self.send(q, handler, {"do": "end-grant", "id": "12"})

@@ -430,7 +430,7 @@ def test_a_policy_record_that_no_longer_loads_is_one_line_at_the_start(
     store.close()  # as on the way out of a command, while the reading that was cut short still hangs there
     said = str(wrong.value)
     assert str(datadir.database) in said
-    assert "the policy in force (version 1) no longer loads" in said
+    assert "the active policy (version 1) no longer loads" in said
     assert "schema 1" in said
     assert "\n" not in said
     assert wrong.value.exit_code == 3

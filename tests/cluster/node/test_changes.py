@@ -53,7 +53,7 @@ def test_the_first_profile_and_a_tighter_one_hold_at_once() -> None:
 def test_a_rule_that_nobody_could_meet_is_not_taken(rule: str) -> None:
     world = ChangingWorld()
     locked = tighter(OWNER_ALONE).replace("{cooldown", f"{{{rule}, cooldown")
-    with pytest.raises(NothingToAnswer, match="nothing could ever be loosened again: the roster lacks"):
+    with pytest.raises(NothingToAnswer, match="could never be loosened again, because the roster lacks"):
         world.propose_policy("node0", locked)
     assert (world.limit(), world.version()) == ("50_000sat", 1)
 
@@ -218,7 +218,7 @@ def test_a_looser_profile_needs_the_consents_that_the_one_in_force_names() -> No
 def test_only_who_is_named_may_agree() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
-    with pytest.raises(NothingToAnswer, match="role2 no say"):
+    with pytest.raises(NothingToAnswer, match="does not allow the role role2"):
         world.decide("node2", pending.terms.id, True)
     with pytest.raises(NothingToAnswer, match="own change"):
         world.decide("node0", pending.terms.id, True)
@@ -303,7 +303,7 @@ def test_nobody_else_cancels() -> None:
     world = ChangingWorld(OWNER_ALONE)
     pending = world.loosen()
     for name in ("node1", "node2"):
-        with pytest.raises(NothingToAnswer, match="no say"):
+        with pytest.raises(NothingToAnswer, match="does not allow"):
             world.decide(name, pending.terms.id, False)
     for author in (world.identity("node1"), world.identity("ann")):
         world.hand_over("coord", author, world.consent(author, pending.terms.id, False))

@@ -212,7 +212,7 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
     world.answer("node1", Answer(pending.terms.id, True))
     world.restart("node1")
     assert world.heard("node1").state == "consented"
-    with pytest.raises(NothingToAnswer, match="no say"):
+    with pytest.raises(NothingToAnswer, match="does not allow"):
         world.answer("node2", Answer(pending.terms.id, True))
     world.restart("coord")
     world.run(ms=2 * ANNOUNCE_EVERY_MS)

@@ -109,7 +109,7 @@ def test_one_payee_more_waits_and_the_others_hear_of_it_without_the_list(world: 
 
 def test_without_its_list_a_policy_is_not_put_in_force(world: ChangingWorld) -> None:
     alone = Texts(texts(*OTHERS[:2]).text)
-    with pytest.raises(NothingToAnswer, match="are not here: give the profile with its files"):
+    with pytest.raises(NothingToAnswer, match="are missing; put them next to the profile"):
         propose(world, "node0", alone)
     known = Texts(texts(STRANGER, *OTHERS).text.replace("24h", "25h"))
     propose(world, "node0", known)  # the list in force is here

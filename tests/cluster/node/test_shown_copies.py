@@ -37,7 +37,7 @@ def test_a_copy_with_another_charter_is_no_copy() -> None:
     _, shown = read_backup(write_backup(backup_of(encode(world.roster), changed, encode(other), ())))
     assert shown.recovery_data == ours.recovery_data
     assert shown.public.descriptor() != ours.public.descriptor()
-    with pytest.raises(NothingToAnswer, match="not of this wallet"):
+    with pytest.raises(NothingToAnswer, match="does not match this wallet"):
         world.answer("node0", CopyShown(shown.wallet_id, shown.acknowledgement))
     world.answer("node0", CopyShown(ours.wallet_id, ours.acknowledgement))
     plan = world.node("node0").plan(subject)

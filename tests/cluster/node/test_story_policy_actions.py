@@ -203,7 +203,7 @@ def test_a_rule_freezes_the_wallet_and_only_the_owner_thaws_it() -> None:
     assert found.codes == ("policy-frozen",)
     for name in world.node_names:
         world.restart(name)
-        with pytest.raises(NothingToAnswer, match="frozen already"):
+        with pytest.raises(NothingToAnswer, match="already frozen"):
             world.node(name).answer(Freeze(wallet.wallet_id), world.now, world.entropy())
         world.perform(name, world.node(name).answer(Thaw(wallet.wallet_id), world.now, world.entropy()))
         assert ThawedRecord in [type(entry) for entry in entries(world, name)]

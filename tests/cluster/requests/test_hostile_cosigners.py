@@ -90,7 +90,7 @@ def heirs() -> tuple[World, Wallet, bytes]:
 
 def test_a_leaf_without_nodes_is_not_asked_for() -> None:
     world, wallet, psbt = heirs()
-    with pytest.raises(BadRequest, match="by file") as refused:
+    with pytest.raises(BadRequest, match="with a PSBT file") as refused:
         world.request(wallet, psbt, leaf="heir")
     assert refused.value.code == "request-leaf"
 
@@ -188,7 +188,7 @@ def test_parts_cut_short_are_no_crash() -> None:
     good = ONE.sign(view.subject, view.parts)
     check_parts(view.subject, (*view.parts[:2], good))
     others = msgspec.structs.replace(good, pubnonces=view.parts[0].pubnonces, psigs=())
-    with pytest.raises(BadRequest, match="not those of the PSBT"):  # else honest nodes would be blamed
+    with pytest.raises(BadRequest, match="do not match the PSBT"):  # else honest nodes would be blamed
         check_parts(view.subject, (*view.parts[:2], others))
     with pytest.raises(BadRequest, match="per input"):
         check_parts(view.subject, (*view.parts[:2], msgspec.structs.replace(good, psigs=good.psigs[:1])))

@@ -233,9 +233,7 @@ def test_a_policy_record_that_no_longer_loads_stops_the_start_in_words() -> None
     world.stop("node0")
     unread = note(kept_policy("schema: 9\n", world.now.wall_ms, version=2))
     world.seats["node0"].disk.append(unread)
-    with pytest.raises(
-        ValueError, match=r"policy in force \(version 2\) no longer loads: .*schema 1"
-    ) as wrong:
+    with pytest.raises(ValueError, match=r"active policy \(version 2\) no longer loads: .*schema 1") as wrong:
         world.restart("node0")
     assert "\n" not in str(wrong.value)
     # Once another holds, nobody reads it any more.

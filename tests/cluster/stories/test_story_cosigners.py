@@ -183,7 +183,7 @@ def test_by_files_there_and_back(core: Outsiderly) -> None:
     parts = [signed if part.participant == 2 else part for part in view.parts]
     back = with_parts(view.subject, parts)
     assert parts_from(view.subject, view.parts, back) == (signed,)
-    with pytest.raises(BadRequest, match="for the first time"):
+    with pytest.raises(BadRequest, match="no external signer has added"):
         joined(view.subject, view.parts, parts_from(view.subject, view.parts, strip(back)))
 
 

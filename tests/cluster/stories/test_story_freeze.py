@@ -191,7 +191,7 @@ def test_a_node_issues_one_itself_only_once() -> None:
     world, wallet = made()
     freeze(world, wallet)
     world.restart("node0")
-    with pytest.raises(NothingToAnswer, match=r"everywhere already, and may again in about 3[01] days"):
+    with pytest.raises(NothingToAnswer, match=r"at all nodes; it can do so again in about 3[01] days"):
         freeze(world, wallet)
 
 
@@ -202,7 +202,9 @@ def test_no_owner_ends_what_another_froze() -> None:
     world, wallet = made()
     by_person(world, wallet)
     assert world.run(lambda: all(held(world, name) for name in world.node_names))
-    with pytest.raises(NothingToAnswer, match="eva froze it for about 3 days more, and nobody can end that"):
+    with pytest.raises(
+        NothingToAnswer, match="eva froze it for about 3 days more; that freeze cannot be ended early"
+    ):
         world.answer("node1", Thaw(wallet.wallet_id))
     world.answer("node1", Freeze(wallet.wallet_id))
     world.answer("node1", Thaw(wallet.wallet_id))

@@ -92,8 +92,8 @@ def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None
 
     for wrong, text in (
         (consents[0], "is not from that member"),
-        (but(cluster_id=bytes(32)), "about another wallet"),
-        (but(wallet_id=bytes(32)), "about another wallet"),
+        (but(cluster_id=bytes(32)), "for another wallet"),
+        (but(wallet_id=bytes(32)), "for another wallet"),
         (but(KeygenConsent(bytes(32))), "for another charter"),
         (but(request_id=bytes(32)), "for another charter"),
         (but(expires_at_ms=now_ms - 1), "has expired"),
