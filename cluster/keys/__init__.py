@@ -1,1 +1,1 @@
-"""One seed, the keys that are derived from it, and how secrets are sealed at rest."""
+"""The seed, the keys derived from it, and the encryption (sealing) of secrets at rest."""

@@ -1,12 +1,12 @@
-"""Secrets at rest: sealed under a passphrase, or under a key derived from the seed.
+"""Encrypts (seals) secrets at rest, under a passphrase or under a key derived from the seed.
 
-Pure: salts and nonces are arguments, files are read and written by `cluster.storage`. A sealed blob is
+This module does no I/O: salts and nonces are arguments, and `cluster.storage` handles the files. A sealed blob is
 
     "assent/sealed" (13) | version (1) | purpose (16, zero-padded ASCII) | Argon2id memory in KiB (4) | passes (4)
-    | salt (16) | nonce (24) || XChaCha20-Poly1305 ciphertext and tag | checksum of all before it (8)
+    | salt (16) | nonce (24) || XChaCha20-Poly1305 ciphertext and tag | checksum of all preceding bytes (8)
 
-with big-endian numbers. Everything before `||` is associated data. The checksum tells damage from a wrong
-passphrase for an honest owner; against an attacker only the tag counts.
+with big-endian numbers. Everything before `||` is associated data. The checksum only distinguishes accidental
+corruption from a wrong passphrase. The authentication tag is what detects tampering.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ SALT_BYTES = 16
 NONCE_BYTES = 24
 
 MAX_SEALED_BYTES = 1024 * 1024
-"""No sealed file is larger than this."""
+"""The maximum size of a sealed file."""
 
 _MAGIC = b"assent/sealed"
 _VERSION = 1
@@ -55,7 +55,7 @@ _OVERHEAD = _HEADER + _TAG_BYTES + _CHECKSUM_BYTES
 
 
 class KdfCost(Struct, frozen=True):
-    """What one guess of the passphrase costs: Argon2id memory in KiB, and passes over it."""
+    """The Argon2id parameters that set the cost of one passphrase guess."""
 
     memory_kib: int
     passes: int
@@ -65,14 +65,17 @@ DEFAULT_COST = KdfCost(256 * 1024, 3)
 """256 MiB and three passes."""
 
 MINIMUM_COST = KdfCost(19 * 1024, 2)
-"""Nothing cheaper is made or opened: a file that asks for less was made to be guessed."""
+"""The lowest cost accepted when sealing or unsealing. A cheaper file is too easy to brute-force."""
 
 MAXIMUM_COST = KdfCost(1024 * 1024, 10)
-"""Nothing dearer is opened: a hostile file must not take all memory or all day."""
+"""The highest cost accepted, so that a hostile file cannot exhaust memory or CPU time."""
 
 
 def passphrase_bytes(text: str) -> bytes:
-    """A typed passphrase as bytes, the same on every keyboard and system (NFC); UsageError if it is empty."""
+    """Encode a passphrase as NFC-normalized UTF-8, so that it is the same on every system.
+
+    Raise UsageError if empty.
+    """
     if not text:
         raise UsageError("the passphrase is empty")
     return unicodedata.normalize("NFC", text).encode()
@@ -87,26 +90,26 @@ def seal(
     nonce: bytes,
     cost: KdfCost = DEFAULT_COST,
 ) -> bytes:
-    """Seal a secret under a passphrase.
+    """Encrypt a secret under a passphrase.
 
     Args:
-        secret: what nobody else may read.
-        passphrase: see `passphrase_bytes`; not empty.
-        purpose: what this is, 1 to 16 ASCII characters; it must be named again to open it.
+        secret: the plaintext.
+        passphrase: the non-empty result of `passphrase_bytes`.
+        purpose: a label of 1 to 16 ASCII characters, which `unseal` must be given too.
         salt: 16 fresh random bytes.
         nonce: 24 fresh random bytes.
         cost: between MINIMUM_COST and MAXIMUM_COST.
 
     Raises:
         ValueError: a size or the cost is out of bounds.
-        ConfigError: the machine lacks the memory.
+        ConfigError: there is not enough memory for the key derivation.
     """
     if not passphrase:
         raise ValueError("the passphrase is empty")
     if len(salt) != SALT_BYTES or len(nonce) != NONCE_BYTES:
-        raise ValueError("salt is 16 bytes and nonce 24")
+        raise ValueError("the salt must be 16 bytes and the nonce 24 bytes")
     if len(secret) > MAX_SEALED_BYTES - _OVERHEAD:
-        raise ValueError("too much to seal")
+        raise ValueError(f"the secret is too large to seal (limit {MAX_SEALED_BYTES - _OVERHEAD} bytes)")
     fault = _cost_fault(cost)
     if fault:
         raise ValueError(fault)
@@ -121,21 +124,21 @@ def seal(
             nonce,
         )
     )
-    key = _stretched(passphrase, salt, cost)
+    key = _derive_key(passphrase, salt, cost)
     sealed = header + crypto_aead_xchacha20poly1305_ietf_encrypt(secret, header, nonce, key)
     return sealed + _checksum(sealed)
 
 
 def unseal(blob: bytes, passphrase: bytes, *, purpose: str) -> bytes:
-    """Open what `seal` made.
+    """Decrypt a blob made by `seal`.
 
     Raises:
-        WrongPassphrase: the passphrase does not open it.
-        StateError: it is not a sealed file, is damaged, of another version, or of another purpose or cost.
-        ConfigError: the machine lacks the memory.
+        WrongPassphrase: decryption failed.
+        StateError: the blob is not a sealed file, is corrupt, or has the wrong version, purpose or cost.
+        ConfigError: there is not enough memory for the key derivation.
     """
     cost, salt, nonce = _read_header(blob, purpose)
-    key = _stretched(passphrase, salt, cost)
+    key = _derive_key(passphrase, salt, cost)
     try:
         return crypto_aead_xchacha20poly1305_ietf_decrypt(
             blob[_HEADER:-_CHECKSUM_BYTES], blob[:_HEADER], nonce, key
@@ -145,55 +148,66 @@ def unseal(blob: bytes, passphrase: bytes, *, purpose: str) -> bytes:
 
 
 def seal_with_key(key: bytes, secret: bytes, *, context: bytes, nonce: bytes) -> bytes:
-    """Seal something small under a derived 32-byte key; `context` says where it belongs, `nonce` is 24 fresh bytes."""
+    """Encrypt a small secret under a derived 32-byte key.
+
+    `context` is authenticated and binds the blob to its use. `nonce` must be 24 fresh random bytes.
+    """
     if len(key) != 32 or len(nonce) != NONCE_BYTES:
-        raise ValueError("key is 32 bytes and nonce 24")
+        raise ValueError("the key must be 32 bytes and the nonce 24 bytes")
     return nonce + crypto_aead_xchacha20poly1305_ietf_encrypt(secret, _key_context(context), nonce, key)
 
 
 def unseal_with_key(key: bytes, blob: bytes, *, context: bytes) -> bytes:
-    """Open what `seal_with_key` made for the same context; StateError if it was altered or belongs elsewhere."""
+    """Decrypt a blob made by `seal_with_key`. Raise StateError if it was altered or the key or context differs."""
     if len(key) != 32:
-        raise ValueError("key is 32 bytes")
+        raise ValueError("the key must be 32 bytes")
     try:
         nonce, ciphertext = blob[:NONCE_BYTES], blob[NONCE_BYTES:]
         return crypto_aead_xchacha20poly1305_ietf_decrypt(ciphertext, _key_context(context), nonce, key)
     except (CryptoError, ValueError, TypeError):
         raise StateError(
-            "a sealed record cannot be opened: it was altered, or belongs to another seed"
+            "cannot decrypt a sealed record: it was altered or belongs to another seed",
+            code="sealed-record-invalid",
         ) from None
 
 
 def _read_header(blob: bytes, purpose: str) -> tuple[KdfCost, bytes, bytes]:
     if not blob.startswith(_MAGIC) or len(blob) <= len(_MAGIC):
-        raise StateError("this is not a sealed file of Assent")
+        raise StateError("not an Assent sealed file; check the path", code="not-a-sealed-file")
     version = blob[len(_MAGIC)]
     if version != _VERSION:
-        raise StateError(f"this sealed file has version {version}, and this program reads version {_VERSION}")
+        raise StateError(
+            f"unsupported sealed file version {version}; this program reads version {_VERSION}",
+            code="unsupported-version",
+        )
     if not _OVERHEAD <= len(blob) <= MAX_SEALED_BYTES:
-        raise StateError("this sealed file is cut off or too long; use a copy")
+        raise StateError(
+            "the sealed file is truncated or too long; restore it from a backup", code="sealed-file-corrupt"
+        )
     if _checksum(blob[:-_CHECKSUM_BYTES]) != blob[-_CHECKSUM_BYTES:]:
-        raise StateError("this sealed file is damaged; use a copy")
-    place = len(_MAGIC) + 1
-    stated = blob[place : place + _PURPOSE_BYTES]
-    if stated != _padded(purpose):
-        name = stated.rstrip(b"\0").decode("ascii", "replace")
-        raise StateError(f"this sealed file holds '{name}', and '{purpose}' is needed")
-    place += _PURPOSE_BYTES
+        raise StateError("the sealed file is corrupt; restore it from a backup", code="sealed-file-corrupt")
+    offset = len(_MAGIC) + 1
+    stored_purpose = blob[offset : offset + _PURPOSE_BYTES]
+    if stored_purpose != _padded(purpose):
+        name = stored_purpose.rstrip(b"\0").decode("ascii", "replace")
+        raise StateError(
+            f"the sealed file contains '{name}', expected '{purpose}'", code="sealed-file-purpose"
+        )
+    offset += _PURPOSE_BYTES
     cost = KdfCost(
-        int.from_bytes(blob[place : place + 4], "big"), int.from_bytes(blob[place + 4 : place + 8], "big")
+        int.from_bytes(blob[offset : offset + 4], "big"), int.from_bytes(blob[offset + 4 : offset + 8], "big")
     )
     fault = _cost_fault(cost)
     if fault:
-        raise StateError(f"this sealed file is not to be trusted: {fault}")
-    place += 8
-    return cost, blob[place : place + SALT_BYTES], blob[place + SALT_BYTES : _HEADER]
+        raise StateError(f"cannot use the sealed file: {fault}", code="kdf-cost-out-of-range")
+    offset += 8
+    return cost, blob[offset : offset + SALT_BYTES], blob[offset + SALT_BYTES : _HEADER]
 
 
 def _padded(purpose: str) -> bytes:
     raw = purpose.encode("ascii")
     if not 1 <= len(raw) <= _PURPOSE_BYTES or b"\0" in raw:
-        raise ValueError("a purpose is 1 to 16 ASCII characters")
+        raise ValueError("the purpose must be 1 to 16 ASCII characters")
     return raw.ljust(_PURPOSE_BYTES, b"\0")
 
 
@@ -202,21 +216,22 @@ def _checksum(data: bytes) -> bytes:
 
 
 def _cost_fault(cost: KdfCost) -> str:
-    """Why a cost is out of bounds; empty if it is not."""
+    """Return the reason why `cost` is out of bounds, or "" if it is valid."""
     if cost.memory_kib < MINIMUM_COST.memory_kib or cost.passes < MINIMUM_COST.passes:
-        return "its key derivation is cheaper than 19 MiB and two passes"
+        return "the key derivation cost is below the minimum of 19 MiB and two passes"
     if cost.memory_kib > MAXIMUM_COST.memory_kib or cost.passes > MAXIMUM_COST.passes:
-        return "its key derivation is dearer than 1 GiB and ten passes"
+        return "the key derivation cost is above the maximum of 1 GiB and ten passes"
     return ""
 
 
-def _stretched(passphrase: bytes, salt: bytes, cost: KdfCost) -> bytes:
+def _derive_key(passphrase: bytes, salt: bytes, cost: KdfCost) -> bytes:
     try:
         return argon2id.kdf(32, passphrase, salt, opslimit=cost.passes, memlimit=cost.memory_kib * 1024)
     except (CryptoError, MemoryError):
         mebibytes = cost.memory_kib // 1024
         raise ConfigError(
-            f"opening this takes {mebibytes} MiB of memory, which this machine did not give"
+            f"cannot allocate {mebibytes} MiB of memory for the key derivation; free some memory and try again",
+            code="out-of-memory",
         ) from None
 
 

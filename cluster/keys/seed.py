@@ -1,8 +1,8 @@
-"""One seed, many keys: everything secret that a node has comes from its 24 words.
+"""Derives all of a node's secret keys from one seed.
 
-Each key is HKDF-SHA256 of the seed under a label that carries purpose, network and index, so that nothing
-serves two purposes and each can be rotated alone. Only the process's end surely clears what
-Python copied; `wipe` clears what we hold.
+Each key is HKDF-SHA256 of the seed under a label of purpose, network and index, so no key serves two purposes
+and each can be rotated separately. `Seed.wipe` clears our own buffer. Copies that Python made may remain until
+the process exits.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _MAX_INDEX = 2**31 - 1
 
 
 class _Redacted:
-    """Shared by what holds a secret: no value in a repr, no pickle, no copy."""
+    """Base class for objects that hold a secret: the repr hides it, and pickling and copying fail."""
 
     __slots__ = ()
 
@@ -48,49 +48,52 @@ class _Redacted:
         return f"{type(self).__name__}(…)"
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"a {type(self).__name__} is not to be copied or stored")
+        raise TypeError(f"a {type(self).__name__} cannot be copied or pickled")
 
 
 class Seed(_Redacted):
-    """The only secret an owner must back up: 32 bytes, which are also 24 words; wiped on request."""
+    """The 32 bytes of entropy behind a seed phrase. This is the only secret that an owner must back up."""
 
     __slots__ = ("_entropy",)
 
     def __init__(self, entropy: bytes | bytearray) -> None:
-        """Take 32 bytes from the system's random source; raises ValueError for any other size."""
+        """Copy `entropy`, which must come from the system's random source. Raise ValueError unless it is 32 bytes."""
         if len(entropy) != ENTROPY_BYTES:
-            raise ValueError(f"a seed is {ENTROPY_BYTES} bytes, not {len(entropy)}")
+            raise ValueError(f"a seed must be {ENTROPY_BYTES} bytes, not {len(entropy)}")
         self._entropy = bytearray(entropy)
 
     @classmethod
     def from_words(cls, text: str) -> Seed:
-        """Read 24 words, as `SeedPhrase` does.
+        """Parse a 24-word seed phrase in any form that `SeedPhrase` accepts.
 
         Raises:
-            SeedWordsError: another number of words, a word not on the list (by its place), a bad checksum.
+            SeedWordsError: the word count or the checksum is wrong, or a word is not on the BIP 39 list.
         """
         words = SeedPhrase()
         words.read(text)
         return cls(words.entropy())
 
     def words(self) -> tuple[str, ...]:
-        """The 24 words, to be shown to the owner once and to nobody else."""
+        """Return the 24-word seed phrase. Show it once, and only to the owner."""
         return tuple(Mnemonic("english").to_mnemonic(bytes(self._live())).split())
 
     def expose(self) -> bytes:
-        """The 32 bytes themselves, to be sealed; the only other way out are the words."""
+        """Return the raw 32 bytes, for sealing. Only this method and `words` reveal the seed."""
         return bytes(self._live())
 
     def keys(self, network: str) -> Keys:
-        """The keys of this seed on one network (`mainnet`, `testnet4`, `signet`, `regtest`)."""
+        """Return this seed's keys for a network (`mainnet`, `testnet4`, `signet` or `regtest`)."""
         return Keys(self, network)
 
     def beside(self, role: str) -> Seed:
-        """The seed of the same device's `coordinator` or `client`: one sheet brings all back, and they tell no more."""
+        """Derive the seed of the `coordinator` or `client` on the same device.
+
+        One seed phrase thus restores all roles, and a derived seed reveals nothing about this seed.
+        """
         return Seed(self._derive(f"{role} seed", "", 0))
 
     def wipe(self) -> None:
-        """Overwrite the bytes; every later use raises ValueError."""
+        """Overwrite the entropy with zeros. Any later use raises ValueError."""
         self._entropy[:] = bytes(len(self._entropy))
         self._entropy = bytearray()
 
@@ -100,19 +103,22 @@ class Seed(_Redacted):
         return self._entropy
 
     def _derive(self, purpose: str, network: str, index: int) -> bytes:
-        """HKDF-SHA256 (RFC 5869) under a label; its parts are length-prefixed, so no two labels are alike."""
+        """Derive 32 bytes with HKDF-SHA256 (RFC 5869).
+
+        The label's parts are length-prefixed to keep labels distinct.
+        """
         if not 0 <= index <= _MAX_INDEX:
-            raise ValueError("a key index is between 0 and 2^31 - 1")
+            raise ValueError("the key index must be between 0 and 2^31 - 1")
         info = b"".join(
             len(part).to_bytes(2, "big") + part
             for part in (b"assent", purpose.encode(), network.encode(), index.to_bytes(4, "big"))
         )
-        # One block of output is one step of HKDF-Expand, whose counter is 1.
+        # A single output block needs only the first step of HKDF-Expand, with counter 1.
         return hmac.digest(hmac.digest(_SALT, self._live(), "sha256"), info + b"\x01", "sha256")
 
 
 class IdentityKey(_Redacted):
-    """The Ed25519 key by which a node, client or person signs letters; its secret half stays inside."""
+    """The Ed25519 key with which a node, client or approver signs messages. The secret key is not exposed."""
 
     __slots__ = ("_key", "public")
 
@@ -121,12 +127,12 @@ class IdentityKey(_Redacted):
         self.public = bytes(self._key.verify_key)
 
     def sign(self, message: bytes) -> bytes:
-        """The 64-byte Ed25519 signature of `message`; the caller adds the domain tag."""
+        """Return the 64-byte Ed25519 signature of `message`. The caller must prepend the domain tag."""
         return self._key.sign(message).signature
 
 
 class TransportKey(_Redacted):
-    """The CURVE (X25519) key pair that opens connections; it proves nothing beyond the connection."""
+    """The CURVE (X25519) key pair that authenticates connections. It does not authenticate messages."""
 
     __slots__ = ("public", "secret")
 
@@ -137,24 +143,24 @@ class TransportKey(_Redacted):
 
 @dataclass(frozen=True, slots=True)
 class Secrets:
-    """The two secret keys of one wallet index that a node has: for ChillDKG, and for MuSig2 and leaves."""
+    """A node's secret keys for one wallet index: the ChillDKG host key, and the key for MuSig2 and script leaves."""
 
     host_key: SecretScalar = field(repr=False)
     signing_key: SecretScalar = field(repr=False)
 
 
 class LineKeys(Protocol):
-    """What a device needs to speak to coordinators: its own keys, or those that its node lends it."""
+    """The keys that a device needs to talk to coordinators, either its own or borrowed from its running node."""
 
     def identity(self) -> Identity:
-        """What signs its letters."""
+        """Return the key that signs the device's messages."""
 
     def transport(self) -> TransportKey:
-        """What opens its connections."""
+        """Return the key that authenticates the device's connections."""
 
 
 class Keys:
-    """The keys of one seed on one network; each is derived when it is asked for."""
+    """The keys of one seed on one network, derived on demand."""
 
     __slots__ = ("_network", "_seed")
 
@@ -163,47 +169,54 @@ class Keys:
         self._network = network
 
     def beside(self, role: str) -> Keys:
-        """The keys of the same device's `coordinator` or `client` (`Seed.beside`)."""
+        """Return the keys of the `coordinator` or `client` on the same device (see `Seed.beside`)."""
         return Keys(self._seed.beside(role), self._network)
 
     def host_key(self, index: int) -> SecretScalar:
-        """The ChillDKG host key of the wallet with this index.
+        """Return the ChillDKG host key for a wallet index.
 
-        One in 2^128 seeds gives no valid key: ValueError, and another index must be used.
+        Raise ValueError if the derived bytes are not a valid key (probability 2^-128). Use another index in
+        that case.
         """
         return self._by_index("host key", index)
 
     def musig2_key(self, index: int) -> SecretScalar:
-        """The MuSig2 signing key of the wallet with this index; ValueError as for `host_key`."""
+        """Return the MuSig2 signing key for a wallet index. Raise ValueError like `host_key`."""
         return self._by_index("musig2 signing key", index)
 
     def _by_index(self, purpose: str, index: int) -> SecretScalar:
-        """The roster names the first keys; all further ones follow from the last of these, so that it need not grow."""
+        """Derive the secret key for a wallet index.
+
+        The roster lists the first LISTED_KEYS public keys. Later keys are children of the last listed key, so
+        the roster does not have to grow.
+        """
         if index > _MAX_INDEX:
-            raise ValueError("a key index is between 0 and 2^31 - 1")
-        own = SecretScalar.from_bytes(self._seed._derive(purpose, self._network, min(index, LISTED_KEYS - 1)))
-        return own if index < LISTED_KEYS else own.add(lone_child(own.point(), index)[0])
+            raise ValueError("the key index must be between 0 and 2^31 - 1")
+        base_key = SecretScalar.from_bytes(
+            self._seed._derive(purpose, self._network, min(index, LISTED_KEYS - 1))
+        )
+        return base_key if index < LISTED_KEYS else base_key.add(lone_child(base_key.point(), index)[0])
 
     def secrets(self, index: int) -> Secrets:
-        """Both keys of the wallet with this index; ValueError as for `host_key`."""
+        """Return the host key and signing key for a wallet index. Raise ValueError like `host_key`."""
         return Secrets(self.host_key(index), self.musig2_key(index))
 
     def identity(self, index: int = 0) -> IdentityKey:
-        """The Ed25519 identity key; a higher index once it was rotated."""
+        """Return the Ed25519 identity key. Each key rotation increments `index`."""
         return IdentityKey(self._seed._derive("identity key", self._network, index))
 
     def transport(self, index: int = 0) -> TransportKey:
-        """The CURVE transport key; a higher index once it was rotated."""
+        """Return the CURVE transport key. Each key rotation increments `index`."""
         return TransportKey(self._seed._derive("transport key", self._network, index))
 
     def anchor_key(self) -> bytes:
-        """The 32-byte key of the MAC under the anchor file (`storage.Anchor`)."""
+        """Return the 32-byte MAC key of the anchor file (`cluster.storage.anchor`)."""
         return self._seed._derive("anchor key", self._network, 0)
 
     def sealing_key(self, index: int = 0) -> bytes:
-        """The 32-byte key under which small things are sealed in storage (`sealed.seal_with_key`)."""
+        """Return the 32-byte key that encrypts small secrets in storage (`sealed.seal_with_key`)."""
         return self._seed._derive("storage sealing key", self._network, index)
 
     def state_store_key(self, purpose: str, index: int = 0) -> bytes:
-        """A 32-byte key of the external state store: for `sealing`, `naming` or `login`, each by its own label."""
+        """Return a 32-byte key for the state store. `purpose` is `sealing`, `naming` or `login`."""
         return self._seed._derive(f"state store {purpose} key", self._network, index)

@@ -1,4 +1,4 @@
-"""The 24 words of a seed as people give them: one by one, in rows, numbered, or by their first letters."""
+"""Parses a seed phrase as people enter it: word by word, in rows, numbered or abbreviated."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from cluster.errors import UsageError
 __all__ = ["WORD_COUNT", "SeedPhrase", "SeedWordsError"]
 
 WORD_COUNT = 24
-"""How many BIP 39 words say a seed."""
+"""The number of BIP 39 words in a seed phrase."""
 
-_PIECE = re.compile(r"\d+|[^\s\d\ufeff!-/:-@\[-`{-~]+")
-"""A number or a word; blanks, punctuation and a byte order mark only stand between them."""
+_TOKEN = re.compile(r"\d+|[^\s\d\ufeff!-/:-@\[-`{-~]+")
+"""Matches a number or a word. Whitespace, punctuation and byte order marks are separators."""
 
 
 class SeedWordsError(UsageError):
-    """The words are not a seed; the text names the place of the bad word, never the words."""
+    """The seed phrase is invalid. The message gives the position of a bad word, never the words themselves."""
 
 
 class SeedPhrase:
-    """The words of one sheet, as far as they have been read, each at its place."""
+    """A seed phrase that is being entered: the words read so far, by position."""
 
-    __slots__ = ("_found", "_language", "_named")
+    __slots__ = ("_words", "_language", "_typed_position")
 
     def __init__(self) -> None:
-        self._found: dict[int, str] = {}
-        self._named = 0  # the number that was read last, until its word is
+        self._words: dict[int, str] = {}
+        self._typed_position = 0  # the position typed before the next word, or 0
         self._language = Mnemonic("english")
 
     def __repr__(self) -> str:
@@ -36,42 +36,53 @@ class SeedPhrase:
 
     @property
     def next(self) -> int:
-        """The first place without a word: 25 once all are there."""
-        return next(place for place in range(1, len(self._found) + 2) if place not in self._found)
+        """The first position without a word, or 25 when the phrase is complete."""
+        return next(position for position in range(1, len(self._words) + 2) if position not in self._words)
 
     def read(self, text: str) -> None:
-        """Take words for the next places, or for those whose numbers stand before them.
+        """Add the words in `text` at the next free positions, or at the position typed before each word.
 
-        Any beginning of a word is enough that no other word has; four letters always are.
+        Any unique prefix of a word is accepted. Four characters are always enough.
 
         Raises:
-            SeedWordsError: a word that is not on the list, by its place, or one too many; those before it are kept.
+            SeedWordsError: a word is not on the list, or there are too many. The preceding words are kept.
         """
-        for piece in _PIECE.findall(text.lower()):
-            if piece.isdecimal():
-                self._named = int(piece)
+        for token in _TOKEN.findall(text.lower()):
+            if token.isdecimal():
+                self._typed_position = int(token)
                 continue
-            place, self._named = self._named or self.next, 0
-            if place > WORD_COUNT:
-                raise SeedWordsError(f"seed words: {WORD_COUNT} are needed and more were given")
-            word = self._language.expand_word(piece)
+            position, self._typed_position = self._typed_position or self.next, 0
+            if position > WORD_COUNT:
+                raise SeedWordsError(
+                    f"the seed phrase has too many words; enter exactly {WORD_COUNT}",
+                    code="seed-phrase-length",
+                )
+            word = self._language.expand_word(token)
             if word not in self._language.wordlist:
                 raise SeedWordsError(
-                    f"seed words: word {place} is not on the English BIP 39 list; check its spelling"
+                    f"word {position} of the seed phrase is not on the English BIP 39 list; check its spelling",
+                    code="seed-phrase-word",
                 )
-            self._found[place] = word
+            self._words[position] = word
 
     def in_order(self) -> tuple[str, ...]:
-        """The words that are there, by their places."""
-        return tuple(self._found[place] for place in sorted(self._found))
+        """Return the words read so far, ordered by position."""
+        return tuple(self._words[position] for position in sorted(self._words))
 
     def entropy(self) -> bytes:
-        """The 32 bytes that they say. Raises SeedWordsError for another number of words, or a bad checksum."""
+        """Return the 32 bytes that the phrase encodes.
+
+        Raise SeedWordsError if words are missing or the checksum fails.
+        """
         if self.next <= WORD_COUNT:
-            raise SeedWordsError(f"seed words: {WORD_COUNT} are needed and {len(self._found)} were given")
+            raise SeedWordsError(
+                f"the seed phrase needs {WORD_COUNT} words, but {len(self._words)} were given",
+                code="seed-phrase-length",
+            )
         try:
             return bytes(self._language.to_entropy(list(self.in_order())))
         except (ValueError, LookupError):
             raise SeedWordsError(
-                "seed words: the checksum does not fit; a word is wrong, or two have changed places"
+                "the seed phrase has an invalid checksum; check for a wrong word or two swapped words",
+                code="seed-phrase-checksum",
             ) from None

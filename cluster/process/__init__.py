@@ -1,1 +1,1 @@
-"""A machine becomes a running process: its directory opened, the loop, the lines, the control socket, hardening."""
+"""Runs a protocol machine as a process: data directory, event loop, connections, control socket and hardening."""

@@ -1,6 +1,7 @@
-"""A node's own look at the chain: a thread reads it, and the node's loop takes what is new from here.
+"""A node's own view of the blockchain. A thread syncs it, and the node's loop collects the updates.
 
-The thread has books and lines of its own, and touches nothing of the node but the list of its wallets.
+The thread has its own wallet databases and connections. From the node it reads only the list of wallets and the
+height up to which spends are counted.
 """
 
 from __future__ import annotations
@@ -31,20 +32,21 @@ if TYPE_CHECKING:
 
 __all__ = ["ChainWatch", "Watched", "begin_watch"]
 
-_LOOK_EVERY_S = 5.0
+_POLL_INTERVAL_S = 5.0
 
-_AGAIN_BLOCKS = 6
-"""So many blocks back payments are told of again: a reorganisation may have brought others there."""
+_REORG_BLOCKS = 6
+"""The number of already counted blocks whose spends are reported again, in case of a reorganization."""
 
 Watched = Callable[[], Mapping[bytes, tuple[Wallet, int]]]
-"""The wallets by id, each with when it was made (seconds; 0: not known)."""
+"""Returns the wallets by id, each with its creation time in Unix seconds (0 if unknown)."""
 
 
 class ChainWatch:
-    """Looks until it is closed.
+    """Polls the chain backend in a thread until it is closed.
 
-    `counted_to` says up to which height the node has counted what others spent, None while it never had a source: of
-    later payments each word tells, as the node may not have got the last one, or not believed it.
+    `counted_to` returns the height up to which the node has counted spends, or None if it never had a chain
+    backend. Every update repeats all later spends, because the node may have missed or rejected the previous
+    update.
     """
 
     def __init__(
@@ -52,106 +54,114 @@ class ChainWatch:
     ) -> None:
         self._datadir, self._config, self._watched, self._counted_to = datadir, config, watched, counted_to
         self._source: Source | None = None
-        self._told: object = None
+        self._reported: object = None
         self._news: deque[ChainNews] = deque(maxlen=1)
-        self._from = 0
+        self._start_height = 0
         self._fault = ""
-        self._ends = threading.Event()
+        self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="chain", daemon=True)
         self._thread.start()
 
     def news(self) -> ChainNews | None:
-        """What is new since this was asked last."""
+        """Return the latest update since the previous call, or None."""
         return self._news.pop() if self._news else None
 
     @property
     def trouble(self) -> str:
-        """Why the source cannot be asked now; what it said before counts on."""
+        """The reason why the chain backend is currently unusable, or "". Earlier updates remain valid."""
         return self._fault
 
     def close(self) -> None:
-        """Look no more; harmless twice."""
-        self._ends.set()
+        """Stop the thread. Safe to call twice."""
+        self._closing.set()
         self._thread.join(2)
 
     def _run(self) -> None:
-        while not self._ends.is_set():
+        while not self._closing.is_set():
             try:
-                self._look()
+                self._poll()
                 self._fault = ""
-            except Exception as fault:  # a thread that ended would leave the node with old facts, unnoticed
+            except Exception as fault:  # if the thread died, the node would silently keep stale data
                 is_known = isinstance(fault, ChainFault | ClusterError)
-                self._fault = str(fault) if is_known else f"reading it failed ({type(fault).__name__})"
-                if isinstance(fault, Disagreement) and self._told != self._fault:
-                    self._told = self._fault
+                self._fault = (
+                    str(fault)
+                    if is_known
+                    else f"unexpected error while reading the chain ({type(fault).__name__})"
+                )
+                if isinstance(fault, Disagreement) and self._reported != self._fault:
+                    self._reported = self._fault
                     self._news.append(ChainNews("", fault=self._fault))
-                self._hang_up()
-            self._ends.wait(_LOOK_EVERY_S)
-        self._hang_up()
+                self._disconnect()
+            self._closing.wait(_POLL_INTERVAL_S)
+        self._disconnect()
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         if self._source is not None:
             self._source.close()
             self._source = None
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if self._source is None:
             config = self._config
             self._source = reach(self._datadir.headers_file, config.network, config.chain, config.socks)
         source, wallets = self._source, self._watched()
         tip = source.follow()
-        seen = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}
-        if seen == self._told:
+        state = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}
+        if state == self._reported:
             return
-        known = {}
+        on_chain = {}
         for wallet_id, (wallet, made_s) in wallets.items():
-            found = self._read(source, wallet, made_s)
-            if found is None:
+            synced = self._read(source, wallet, made_s)
+            if synced is None:
                 return
-            tip, known[wallet_id] = found
-        self._news.append(ChainNews(source.where, tip.height, tip.hash, tip.time_s * 1000, known))
-        self._told = seen
+            tip, on_chain[wallet_id] = synced
+        self._news.append(ChainNews(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain))
+        self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
-        """A wallet's book, brought up to the newest block; None when it is time to end, or another command is at it."""
-        # Its addresses are derived here anew: the loop derives in its own.
-        book = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
+        """Sync a wallet to the chain tip. Return None if the watch is closing or another command is rescanning."""
+        # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
+        wallet_db = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
         try:
-            tip = follow(book, source, wallet.next_indexes, made_s, self._go_on)
+            tip = follow(wallet_db, source, wallet.next_indexes, made_s, self._abort_if_closing)
             with (
-                book.writing()
-            ):  # `assent balance` may be reading blocks again, and what is in them is missing then
-                if book.height != tip.height:
+                wallet_db.writing()
+            ):  # `assent balance` may be rescanning, in which case some blocks are missing
+                if wallet_db.height != tip.height:
                     return None
-                held = [one for one in book.coins() if one.height]
-                spends = tuple(self._spends(book, tip.height))
-            times = {height: source.time_at(height) * 1000 for height in {one.height for one in held}}
-            coins = {one.coin.outpoint: CoinFacts(one.height, times[one.height]) for one in held}
-            return tip, WalletOnChain(sum(one.coin.amount_sats for one in held), coins, spends)
-        except _Ended:
+                confirmed = [utxo for utxo in wallet_db.coins() if utxo.height]
+                spends = tuple(self._spends(wallet_db, tip.height))
+            times = {height: source.time_at(height) * 1000 for height in {utxo.height for utxo in confirmed}}
+            coins = {utxo.coin.outpoint: CoinFacts(utxo.height, times[utxo.height]) for utxo in confirmed}
+            return tip, WalletOnChain(sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends)
+        except _Aborted:
             return None
         finally:
-            book.close()
+            wallet_db.close()
 
-    def _go_on(self, done: int, of: int) -> None:
-        if self._ends.is_set():
-            raise _Ended
+    def _abort_if_closing(self, done: int, total: int) -> None:
+        if self._closing.is_set():
+            raise _Aborted
 
-    def _spends(self, book: WalletDb, height: int) -> Iterator[Spent]:
-        """What left the wallet in blocks of which the node has not counted everything, and a few before them."""
+    def _spends(self, wallet_db: WalletDb, height: int) -> Iterator[Spent]:
+        """Yield the wallet's spends in the blocks that the node has not counted, and in a few blocks before them."""
         counted_to = self._counted_to()
         if counted_to is None:
-            self._from = height
-        for txid in book.spenders_above(max(self._from, (counted_to or 0) - _AGAIN_BLOCKS)):
-            yield _spent(book, txid)
+            self._start_height = height
+        for txid in wallet_db.spenders_above(max(self._start_height, (counted_to or 0) - _REORG_BLOCKS)):
+            yield _spent(wallet_db, txid)
 
 
 def begin_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
-    """The node's own look at the chain, by the source that its owner named."""
+    """Start watching the configured chain backend for a node. `stack` stops the watch."""
 
     def watched() -> dict[bytes, tuple[Wallet, int]]:
         made = {plan.charter.wallet_id: plan.made_ms // 1000 for plan in list(node.keygen.plans.values())}
-        return {i: (one, made.get(i, 0)) for i, one in dict(node.keygen.wallets).items() if one.may_sign}
+        return {
+            wallet_id: (wallet, made.get(wallet_id, 0))
+            for wallet_id, wallet in dict(node.keygen.wallets).items()
+            if wallet.may_sign
+        }
 
     watch = ChainWatch(party.datadir, party.config, watched, lambda: node.chain.counted_to)
     stack.callback(watch.close)
@@ -159,32 +169,32 @@ def begin_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
     return watch
 
 
-class _Ended(Exception):
-    """The watch is to end in the middle of a long read."""
+class _Aborted(Exception):
+    """Aborts a long sync because the watch is closing."""
 
 
-def _spent(book: WalletDb, txid: bytes) -> Spent:
+def _spent(wallet_db: WalletDb, txid: bytes) -> Spent:
     from chain.source import Seen
 
-    raw = book.raw(txid)
-    assert raw  # it is in the book, and whole: what a pruned node had left spends nothing
-    seen, own = Seen.read(raw), book.own_outputs(txid)
+    raw = wallet_db.raw(txid)
+    assert raw  # always stored in full, since a stub from a pruned node spends nothing
+    transaction, own = Seen.read(raw), wallet_db.own_outputs(txid)
     coins: list[tuple[OutPoint, int, bytes]] = []
-    for point in seen.spends:
-        coin = book.coin(point)
+    for point in transaction.spends:
+        coin = wallet_db.coin(point)
         if coin is not None:
-            coins.append((point, coin.amount_sats, book.wallet.script(coin.path)))
-    payments = tuple(out for vout, out in enumerate(seen.pays) if vout not in own)
-    back = sum(sats for vout, (_, sats) in enumerate(seen.pays) if vout in own)
-    leaving = max(0, sum(sats for _, sats, _ in coins) - back)
+            coins.append((point, coin.amount_sats, wallet_db.wallet.script(coin.path)))
+    payments = tuple(out for vout, out in enumerate(transaction.pays) if vout not in own)
+    change_sats = sum(sats for vout, (_, sats) in enumerate(transaction.pays) if vout in own)
+    leaving = max(0, sum(sats for _, sats, _ in coins) - change_sats)
     paid = sum(sats for _, sats in payments)
-    # Where others paid too, nobody can say whom the wallet's own coins went to.
-    alone = len(coins) == len(seen.spends) and paid <= leaving
+    # If the transaction has foreign inputs, it is unknown which outputs this wallet paid.
+    is_sole_payer = len(coins) == len(transaction.spends) and paid <= leaving
     return Spent(
         txid,
         unsigned(raw),
         tuple(coins),
         leaving,
-        leaving - paid if alone else 0,
-        payments if alone else (),
+        leaving - paid if is_sole_payer else 0,
+        payments if is_sole_payer else (),
     )

@@ -1,4 +1,4 @@
-"""What a commit of a running machine brings with it: its anchor, its state store, and a line in the log."""
+"""The work that follows each commit in a running process: the anchor, the state store mirror and a log line."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def anchoring(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
-    """Moves the anchor after a commit: never while it is in question whether this chain is the newest."""
+    """Return a callback that updates the anchor after a commit, except while a rollback has not been ruled out."""
 
     def move(head: Head) -> None:
         if anchor is not None and node.heads.settled:
@@ -24,14 +24,15 @@ def anchoring(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
     return move
 
 
-def _nowhere(head: Head) -> None:
-    """What follows a commit where there is no anchor."""
+def _no_anchor(head: Head) -> None:
+    """Do nothing, for a process without an anchor."""
 
 
 class Committing:
-    """The store, with a line to the log for each step: the kinds of its records, and never what is in them.
+    """Wraps the store so that each commit is anchored, mirrored and logged.
 
-    What was committed is anchored before a letter leaves, and goes on its way to the state store, where there are any.
+    The anchor is written before any message is sent. The log line has only the kinds of the records, never
+    their contents.
     """
 
     def __init__(
@@ -39,24 +40,24 @@ class Committing:
         store: Store,
         tell: Callable[[Sequence[str]], None],
         mirror: Mirror | NoMirror | None = None,
-        anchored: Callable[[Head], None] = _nowhere,
+        anchored: Callable[[Head], None] = _no_anchor,
     ) -> None:
         self._store = store
         self._mirror = mirror or NoMirror()
         self._anchored = anchored
-        self._tell = tell
-        self._untold: list[str] = []
+        self._log = tell
+        self._unlogged: list[str] = []
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit; the log is told later."""
+        """Commit and anchor the records and queue them for the mirror. Logging is deferred to `tell`."""
         height = self._store.height
         self._anchored(self._store.append(records))
         self._mirror.offer(records, height)
-        self._untold += [record.kind for record in records]
+        self._unlogged += [record.kind for record in records]
 
     def tell(self) -> None:
-        """Tell of what was committed: once the letters have left, as others wait for those."""
+        """Service the mirror and log the committed kinds. This runs after sending, so that peers are not delayed."""
         self._mirror.attend(self._store)
-        if self._untold:
-            told, self._untold = self._untold, []
-            self._tell(told)
+        if self._unlogged:
+            kinds, self._unlogged = self._unlogged, []
+            self._log(kinds)

@@ -1,6 +1,7 @@
-"""What a data directory is: the `config.yaml` that `assent init` leaves and its owner may change.
+"""Parses and writes a data directory's `config.yaml`, which `assent init` creates and the owner may edit.
 
-Every command reads it, and few files have a section: what reads one is loaded where there is one.
+Every command reads this file, so the parser of each optional section is imported only if that section is
+present.
 """
 
 from __future__ import annotations
@@ -28,36 +29,40 @@ __all__ = ["BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_co
 ROLES = ("node", "coordinator", "client", "person")
 
 BESIDE = ("coordinator", "client")
-"""The other parties of the device that began a wallet (`assent start`): with the node's, one sheet brings them back."""
+"""The other roles on the device that ran `assent start`. The node's seed phrase restores them too."""
 
 CONFIG_VERSION = 1
-"""The version of config.yaml."""
+"""The format version of config.yaml."""
 
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
 )
 
-_MOST_OPEN = 10_000
+_MAX_OPEN_REQUESTS = 10_000
 
-_MOVED = "write a coordinator's name and where it is now, like `{home-coordinator: tcp://192.168.1.30:7711}`"
+_MOVED = "write a coordinator's name and current endpoint, like `{home-coordinator: tcp://192.168.1.30:7711}`"
 
-_TELL = "write a command and its words, like [/usr/bin/ntfy, publish, our-wallet, something waits]"
+_TELL = "write a command and its arguments, like [/usr/bin/ntfy, publish, our-wallet, approval needed]"
 
 _ANCHOR = "write the full path of a file, like /media/key/assent.anchor"
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What the owner set in config.yaml; `bind` is where a coordinator listens, if not at its endpoint.
+    """The settings in config.yaml.
 
-    `state_store` is where a node's records follow to; None: nowhere. `anchor` is where its anchor is; "": it has none.
-    `open_requests` is how many one client may have open at a node or coordinator; 0: as many as the program says.
-    `chain` names who tells of the chain; (): Bitcoin nodes that the network's seeds name, and for a node nobody.
-    `coordinators` says where one is reached that has moved since the roster was made, by its name: its key still proves
-    who answers. `door` is where phones reach a coordinator; None: nowhere. `tell` is a command that a coordinator
-    starts when somebody is waited for. `socks` is the SOCKS5 proxy (`host:port`) for onion services, and for chain
-    backends outside the local network; "": Tor's own, for onion services only.
+    Attributes:
+        bind: the address a coordinator listens at, if it differs from its endpoint.
+        state_store: where a node mirrors its record log, or None.
+        anchor: the path of a node's anchor file, or "".
+        chain: the chain backends. If empty, a node uses none, and other roles use peers from the DNS seeds.
+        coordinators: new endpoints of coordinators that have moved, by name. The roster's keys still apply.
+        open_requests: the limit on one client's open requests at a node or coordinator, or 0 for the default.
+        door: a coordinator's gateway for phones, or None.
+        tell: the command that a coordinator runs when a request needs someone's reply.
+        socks: the SOCKS5 proxy (`host:port`) for onion services and for chain backends outside the local network.
+            If "", Tor's default proxy is used, for onion services only.
     """
 
     role: str
@@ -76,12 +81,12 @@ class Config:
 
 
 def write_config(config: Config) -> bytes:
-    """The file that `assent init` leaves."""
+    """Serialize a configuration as a commented config.yaml."""
     from cluster.process.gateway_config import write_gateway, written_list
     from cluster.state_store.config import quoted, write_place
 
     lines = [
-        "# What this data directory is. The keys were made for this name and network: do not change them here.",
+        "# Settings of this data directory. Its keys belong to this name and network, so do not change those.",
         f"version: {CONFIG_VERSION}",
         f"role: {config.role}",
         f"name: {config.name}",
@@ -89,16 +94,19 @@ def write_config(config: Config) -> bytes:
     ]
     if config.network == "mainnet":
         lines += [
-            "# Real money. Read docs/threats.md, then set this to true.",
+            "# Mainnet uses real money. Read docs/threats.md, then set this to true.",
             f"allow_mainnet: {str(config.allow_mainnet).lower()}",
         ]
     if config.bind:
         lines += [
-            "# Where to listen, if others reach us under another address (NAT).",
+            "# The address to listen at, if it differs from the public endpoint (NAT).",
             f"bind: {config.bind}",
         ]
     if config.coordinators:
-        lines += ["# Where a coordinator is reached now, if not where the roster says.", "coordinators:"]
+        lines += [
+            "# Current endpoints of coordinators that have moved since the roster was made.",
+            "coordinators:",
+        ]
         lines += [f"  {name}: {endpoint}" for name, endpoint in config.coordinators.items()]
     if config.chain:
         from cluster.walletdb.backend_config import write_chain
@@ -112,37 +120,44 @@ def write_config(config: Config) -> bytes:
             f'socks: "{config.socks}"',
         ]
     if config.state_store is not None:
-        lines += ["# Where this node's records follow to, sealed.", *write_place(config.state_store)]
+        lines += [
+            "# The state store that keeps an encrypted copy of this node's records.",
+            *write_place(config.state_store),
+        ]
     if config.door is not None:
         lines += [
-            "# Where phones reach this coordinator (docs/howto/on-a-phone.md).",
+            "# The gateway through which phones reach this coordinator (docs/howto/on-a-phone.md).",
             *write_gateway(config.door),
         ]
     if config.tell:
-        lines += ["# What is started when somebody is waited for.", f"tell: {written_list(config.tell)}"]
+        lines += [
+            "# The command to run when a request needs someone's reply.",
+            f"tell: {written_list(config.tell)}",
+        ]
     if config.role == "node":
         lines += [
-            "# A file that says how far the records have come, best on another disk (docs/howto/a-restored-disk.md).",
+            "# A file that detects a rollback of the records, best on another disk (docs/howto/a-restored-disk.md).",
             f'anchor: "{quoted(config.anchor)}"' if config.anchor else "# anchor: /media/key/assent.anchor",
         ]
     return "\n".join([*lines, ""]).encode()
 
 
 def read_config(datadir: DataDir) -> Config:
-    """Read config.yaml; ConfigError names the line, StateError says that others may open it."""
+    """Read config.yaml. Raise ConfigError if it is invalid, or StateError if other users can access it."""
     path = datadir.config_file
     if path.exists():
-        check_private_file(path)  # it says whom we talk to, and may hold the token of a store
+        check_private_file(path)  # it selects the servers we contact, and may hold credentials
     config = parse_config(read_settings_text(path), str(path))
     if config.network != datadir.network:
         raise ConfigError(
-            f"{path}: says network {config.network}, and stands in the directory {datadir.network}"
+            f"{path}: has network {config.network}, but is in the directory for {datadir.network}",
+            code="wrong-network",
         )
     return config
 
 
 def parse_config(text: str, file: str) -> Config:
-    """Parse the text of a config.yaml; SettingsError names the line."""
+    """Parse the text of a config.yaml. Raise SettingsError with the line number if it is invalid."""
     try:
         return _config(parse_settings(text, file))
     except ProfileError as wrong:
@@ -153,30 +168,34 @@ def _config(tree: Node) -> Config:
     fields = Fields(tree, _KEYS)
     version = fields.need("version", "write `version: 1`")
     if not isinstance(version, Scalar) or version.value != CONFIG_VERSION or isinstance(version.value, bool):
-        raise ProfileError(version.line, version.path, f"this program reads version {CONFIG_VERSION}")
-    role = fields.need("role", f"one of {', '.join(ROLES)}")
+        raise ProfileError(
+            version.line, version.path, f"unsupported version; this program reads version {CONFIG_VERSION}"
+        )
+    role = fields.need("role", f"write one of {', '.join(ROLES)}")
     if need_text(role, "write a role") not in ROLES:
-        raise ProfileError(role.line, role.path, f"one of {', '.join(ROLES)}")
-    name = fields.need("name", "the name from `assent init`")
+        raise ProfileError(role.line, role.path, f"must be one of {', '.join(ROLES)}")
+    name = fields.need("name", "write the name given to `assent init`")
     if not NAME.fullmatch(need_text(name, "write a name")):
-        raise ProfileError(name.line, name.path, "a name is a-z, 0-9 and -, at most 31")
+        raise ProfileError(name.line, name.path, "a name must be at most 31 characters from a-z, 0-9 and -")
     allow = fields.get("allow_mainnet")
     if allow is not None and not (isinstance(allow, Scalar) and isinstance(allow.value, bool)):
         raise ProfileError(allow.line, allow.path, "write true or false")
     store = fields.get("state_store")
     if store is not None and need_text(role, "") != "node":
-        raise ProfileError(store.line, store.path, "is for a node: nobody else keeps what must not be lost")
+        raise ProfileError(store.line, store.path, "is for a node only; remove it")
     gateway, tell = fields.get("door"), fields.get("tell")
     for node in (gateway, tell):
         if node is not None and need_text(role, "") != "coordinator":
-            raise ProfileError(node.line, node.path, "is for a coordinator: letters pass there alone")
+            raise ProfileError(node.line, node.path, "is for a coordinator only; remove it")
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
     if anchor is not None and not need_text(anchor, _ANCHOR).startswith("/"):
         raise ProfileError(anchor.line, anchor.path, _ANCHOR)
     return Config(
         role=need_text(role, ""),
         name=need_text(name, ""),
-        network=need_text(fields.need("network", "the network from `assent init`"), "write a network"),
+        network=need_text(
+            fields.need("network", "write the network given to `assent init`"), "write a network"
+        ),
         allow_mainnet=isinstance(allow, Scalar) and allow.value is True,
         bind="" if bind is None else need_text(bind, "write tcp://ADDRESS:PORT"),
         state_store=None if store is None else _store(store),
@@ -209,10 +228,14 @@ def _gateway(tree: Node) -> GatewayConfig:
 
 
 def _count(tree: Node | None) -> int:
-    hint = f"write a number from 1 to {_MOST_OPEN}"
+    hint = f"write a number from 1 to {_MAX_OPEN_REQUESTS}"
     if tree is None:
         return 0
-    if not isinstance(tree, Scalar) or type(tree.value) is not int or not 0 < tree.value <= _MOST_OPEN:
+    if (
+        not isinstance(tree, Scalar)
+        or type(tree.value) is not int
+        or not 0 < tree.value <= _MAX_OPEN_REQUESTS
+    ):
         raise ProfileError(tree.line, tree.path, hint)
     return tree.value
 
@@ -220,7 +243,7 @@ def _count(tree: Node | None) -> int:
 def _socks(tree: Node | None) -> str:
     if tree is None:
         return ""
-    hint = "write where the proxy listens, like 127.0.0.1:9050"
+    hint = "write the proxy's address, like 127.0.0.1:9050"
     where = need_text(tree, hint)
     from cluster.transport import check_endpoint
 
@@ -232,17 +255,17 @@ def _socks(tree: Node | None) -> str:
 
 
 def _moved(tree: Node | None) -> Mapping[str, str]:
-    """Where coordinators are that have moved, by name."""
+    """Parse the `coordinators:` section into endpoints by name."""
     if tree is None:
         return {}
     if not isinstance(tree, Group):
         raise ProfileError(tree.line, tree.path, _MOVED)
     from cluster.transport import check_endpoint
 
-    found = {}
+    endpoints = {}
     for entry in tree.entries:
         try:
-            found[entry.key] = check_endpoint(need_text(entry.node, _MOVED))
+            endpoints[entry.key] = check_endpoint(need_text(entry.node, _MOVED))
         except ConfigError as wrong:
             raise ProfileError(entry.line, entry.node.path, str(wrong)) from None
-    return found
+    return endpoints

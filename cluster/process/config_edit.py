@@ -1,4 +1,4 @@
-"""Changes the chain backend in config.yaml, and leaves the owner's other lines and comments as they are."""
+"""Changes the chain backend in config.yaml, preserving the owner's other lines and comments."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ __all__ = ["store_chain"]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[ChainPlace], socks: str) -> None:
-    """Set `chain` and `socks`; an empty value removes the key."""
+    """Set `chain` and `socks` in config.yaml. An empty value removes the key."""
     config, file = read_config(datadir), datadir.config_file
     wanted, data = replace(config, chain=tuple(chain), socks=socks), None
     with suppress(SettingsError):
@@ -27,19 +27,19 @@ def store_chain(datadir: DataDir, chain: Sequence[ChainPlace], socks: str) -> No
             text = _with_key(text, "socks", [f'socks: "{socks}"'] if socks else [])
         if parse_config(text, str(file)) == wanted:
             data = text.encode()
-    if data is None:  # an unusual layout, such as the whole file in braces, is written anew
+    if data is None:  # the layout is unusual, such as the whole file in braces, so rewrite the file
         data = write_config(wanted)
         parse_config(data.decode(), str(file))
     write_private(file, data)
 
 
 def _with_key(text: str, key: str, new: Sequence[str]) -> str:
-    """Replace the lines of a top-level key, or append them. Comments before the next key stay."""
+    """Replace the lines of a top-level key with `new`, or append them. Comments before the next key are kept."""
     tree, lines = (
         parse_settings(text, "config.yaml"),
         text.replace("\r\n", "\n").removesuffix("\n").split("\n"),
     )
-    assert isinstance(tree, Mapping)  # it was read as a config before
+    assert isinstance(tree, Mapping)  # the text was already parsed as a configuration
     starts = {entry.key: entry.line - 1 for entry in tree.entries}
     start = starts.get(key, len(lines))
     end = min((line for line in starts.values() if line > start), default=len(lines))

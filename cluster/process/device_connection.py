@@ -1,4 +1,4 @@
-"""A client's or a person's lines to the coordinators, while one command waits: dial, say, listen, say again."""
+"""A client's or approver's connections to the coordinators, for the duration of one command."""
 
 from __future__ import annotations
 
@@ -32,21 +32,21 @@ from taproot import Spend
 __all__ = ["CONNECT_S", "ClientConnection", "Coordinating", "PersonConnection"]
 
 CONNECT_S = 15.0
-"""How long to dial before the coordinator counts as unreachable."""
+"""How long to try connecting before the coordinator counts as unreachable."""
 
 ALONE_S = 1.0
-"""So long a client's command keeps its data directory to itself: most signatures take less."""
+"""How long a client command holds the data directory's lock while it waits. Most signatures take less."""
 
 ASIDE_S = 0.1
-"""So long one that writes all the time stands aside then, if another has knocked: the time of two knocks."""
+"""How long a busy command leaves the lock free if another is waiting for it: two of the waiter's retries."""
 
 FAR_S = 3.0
-"""How long a further coordinator is waited for: one that is near and hides something must not be quicker."""
+"""How long to wait for each further coordinator, so that a nearby one cannot hide a request just by being faster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Coordinating:
-    """A coordinator as a device sees it: its name, its address, and the state of the line to it."""
+    """A coordinator's name and endpoint, and the state of this device's connection to it."""
 
     name: str
     endpoint: str
@@ -54,20 +54,20 @@ class Coordinating:
 
 
 class Connecting(Machine, Protocol):
-    """A machine that speaks to one of several coordinators at a time."""
+    """A protocol machine that talks to one of several coordinators at a time."""
 
     trouble: str
 
     @property
     def coordinator(self) -> bytes:
-        """The coordinator (identity key) to which it speaks now."""
+        """The identity key of the current coordinator."""
 
     def clocks_apart(self, now: Now) -> Apart:
-        """Whose clock is wrong, if any."""
+        """Return how far this device's clock and its peers' clocks are off, if at all."""
 
 
-class _Line:
-    """One machine and its connections, one to each coordinator."""
+class _Connection:
+    """A protocol machine with one connection to each coordinator."""
 
     def __init__(
         self,
@@ -88,18 +88,18 @@ class _Line:
 
     @property
     def where(self) -> str:
-        """Who is spoken to now, in words."""
+        """The current coordinator's name and endpoint, for display."""
         entry = self._entries[self._machine.coordinator]
         return f"coordinator {entry.name} at {entry.endpoint}"
 
     @property
     def silence(self) -> str:
-        """Why nobody answers, in words: where this clock is wrong, no coordinator is missing."""
-        found = self._machine.clocks_apart(now())
-        return str(found) if found.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
+        """An explanation of why no reply has come: this device's clock is wrong, or else the coordinator is silent."""
+        skew = self._machine.clocks_apart(now())
+        return str(skew) if skew.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
 
     def coordinators(self) -> tuple[Coordinating, ...]:
-        """Each coordinator of the roster, and how the line to it stands."""
+        """Return each coordinator in the roster with the state of its connection."""
         return tuple(
             Coordinating(entry.name, entry.endpoint, self._endpoints[identity].state.value)
             for identity, entry in self._entries.items()
@@ -113,51 +113,53 @@ class _Line:
     ) -> None:
         for endpoint in self._endpoints.values():
             endpoint.close()
-        if error is None:  # what comes after it, such as a payment's way into a block, may take long too
-            self._let_others_in()
+        if error is None:  # release the lock, as the command may next wait a long time for a confirmation
+            self._release_lock()
 
     def send(self, step: Step) -> None:
-        """Say what a step says, now or when the line stands."""
+        """Commit a step and send its messages, now or as soon as the connection is up."""
         self._driver.do(lambda now, entropy: step)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
-        """Listen and repeat until a condition holds, or the time is over; whether it holds.
+        """Run the event loop until `until()` is true or the timeout expires, and return `until()`.
 
         Raises:
-            PeerError: no coordinator can be reached at all.
-            AuthenticationError: none lets this device in.
-            KeyboardInterrupt: the person, or the system, wants to stop.
+            PeerError: no coordinator is reachable.
+            AuthenticationError: every coordinator rejects this device.
+            KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
         started = time.monotonic()
         connected = False
-        unreachable = "cannot be reached; does it run, and is the address right?"
+        unreachable = "cannot be reached; is it running, and is the address right?"
 
         def enough() -> bool:
             nonlocal connected
-            self._let_others_in(ALONE_S)
+            self._release_lock(ALONE_S)
             endpoints = self._endpoints.values()
             connected = connected or any(endpoint.connected() for endpoint in endpoints)
             if all(endpoint.state is LinkState.REFUSED for endpoint in endpoints):
-                raise AuthenticationError(f"{self.where} does not know this device; is the roster the same?")
+                raise AuthenticationError(
+                    f"{self.where} does not know this device; is the roster the same?", code="unknown-device"
+                )
             waited_s = time.monotonic() - started
             if not connected and waited_s > CONNECT_S:
-                raise PeerError(f"{self.where} {unreachable}")
+                raise PeerError(f"{self.where} {unreachable}", code="coordinator-unreachable")
             return until() or waited_s > timeout_s
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
-            raise PeerError(f"{self.where} {unreachable}")
+            raise PeerError(f"{self.where} {unreachable}", code="coordinator-unreachable")
         if time.monotonic() - started > ALONE_S:
-            self._let_others_in()  # a person may be asked next
+            self._release_lock()  # the command may prompt the user next
         return until()
 
-    def _let_others_in(self, after_s: float = 0) -> None:
-        """Let further commands of this device work meanwhile, where they may, once it had its data for so long."""
+    def _release_lock(self, after_s: float = 0) -> None:
+        """Release the data directory to other commands if it has been held for `after_s`. Only clients do this."""
 
 
-class _InTurns:
-    """A client's records, among several of its commands: each has them for a second at most."""
+class _SharedLog:
+    """A client's record log, shared among concurrent commands that each hold the lock for about a second at most."""
 
     def __init__(self, party: Party) -> None:
         self._party = party
@@ -166,7 +168,7 @@ class _InTurns:
         self._knocked_at = party.datadir.knocked_at()
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit these; entering again where others were let in."""
+        """Commit records, first taking the lock again if it was released."""
         if self._party.left is not None:
             time.sleep(max(0.0, self._aside_until - time.monotonic()))
             self._party.enter()
@@ -174,7 +176,7 @@ class _InTurns:
         self._party.append(records)
 
     def leave(self, after_s: float) -> None:
-        """Let others in, once they were ours for so long."""
+        """Release the lock if it has been held for at least `after_s`."""
         now_s = time.monotonic()
         if self._party.left is None and now_s - self._since >= after_s:
             self._party.leave()
@@ -182,29 +184,35 @@ class _InTurns:
             self._aside_until = now_s + ASIDE_S if after_s and before != self._knocked_at else 0.0
 
 
-class ClientConnection(_Line):
-    """The client machine and its connections; what it asks, and how that ends, is on the disk before it says more."""
+class ClientConnection(_Connection):
+    """The client machine and its connections.
+
+    Requests and their outcomes are committed before anything more is sent.
+    """
 
     def __init__(self, party: Party, keys: LineKeys, book: WalletBook, coordinator: str = "") -> None:
-        """Start to dial all coordinators, the one of this name first; PeerError for an unknown name.
+        """Start connecting to all coordinators, preferring the named one. Raise PeerError if the name is unknown.
 
         Args:
-            book: what the party's records say of its wallets.
+            book: the wallets in the party's record log.
         """
         entries = _coordinators(party, coordinator)
         self.client = Client(book=book, **_enrolled(party, keys, entries))
-        self._records = _InTurns(party)
+        self._records = _SharedLog(party)
         super().__init__(self.client, self._records, keys, entries, party.config.socks)
 
-    def _let_others_in(self, after_s: float = 0) -> None:
+    def _release_lock(self, after_s: float = 0) -> None:
         self._records.leave(after_s)
 
 
-class PersonConnection(_Line):
-    """A person's machine and its connections; what it says is on the disk before it leaves."""
+class PersonConnection(_Connection):
+    """An approver's machine and its connections. Each reply is committed before it is sent."""
 
     def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
-        """As a client's, or to the gatherer of a rescue alone; StateError when a record makes no sense."""
+        """Start connecting to all coordinators, or only to the rescue coordinator `gatherer` if given.
+
+        Raise StateError if a stored record is invalid.
+        """
         self._party, self.datadir = party, party.datadir
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
@@ -214,11 +222,11 @@ class PersonConnection(_Line):
                 **_enrolled(party, keys, entries),
             )
         except ValueError as error:
-            raise StateError(f"{party.datadir.database}: {error}") from None
+            raise StateError(f"{party.datadir.database}: {error}", code="invalid-record") from None
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
 
     def rounds(self) -> Iterator[None]:
-        """Look at one coordinator after the other, as far as they can be reached: one may hide what others show."""
+        """Switch to each reachable coordinator in turn and yield, because one may hide requests that others show."""
         first = self.person.coordinator
         yield
         for identity, endpoint in self._endpoints.items():
@@ -227,11 +235,11 @@ class PersonConnection(_Line):
                 yield
 
     def replaced_by(self, spend: Spend) -> tuple[Earlier, ...]:
-        """What this person said yes to before and cannot be mined with this spend."""
+        """Return the spends that this approver approved earlier and that conflict with `spend`."""
         return approved_before(self._party.records, self.person.wallets, spend)
 
     def _reached(self, endpoint: NodeEndpoint) -> bool:
-        """Whether a line stands, once there was time for it."""
+        """Wait up to FAR_S for a connection, and return True if it is up."""
         self.wait(lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, FAR_S)
         return endpoint.connected()
 
@@ -247,10 +255,10 @@ def _enrolled(party: Party, keys: LineKeys, entries: Sequence[CoordinatorEntry])
 
 
 def _coordinators(party: Party, name: str) -> list[CoordinatorEntry]:
-    """All coordinators of the roster, in its order, but the one of this name first."""
+    """Return the roster's coordinators in order, with the one called `name` first."""
     entries = party.coordinators
     if name and name not in {entry.name for entry in entries}:
-        raise PeerError(f"no coordinator {name} in the roster")
+        raise PeerError(f"no coordinator {name} in the roster", code="unknown-coordinator")
     return sorted(entries, key=lambda entry: entry.name != name)
 
 

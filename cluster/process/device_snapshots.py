@@ -1,4 +1,4 @@
-"""Snapshots of devices, which only run while a command does: taken at its end, now and then."""
+"""Snapshots for clients and approvers. These run only during a command, so a due snapshot is taken at its end."""
 
 from __future__ import annotations
 
@@ -20,11 +20,14 @@ from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
 
 SAID_MS = 8 * 86_400_000
-"""So long a person's device knows when it spoke of a spend: no request is open for longer than a week."""
+"""How long an approver's replies stay in the start-up set. No request stays open for more than a week."""
 
 
 def _client_needs(entry: Body, _: bytes) -> bool:
-    """What it asked for is looked up in all of its records (`cluster.devices.asked`)."""
+    """Return True if a client must replay this record.
+
+    Its requests are looked up on demand (`cluster.devices.asked`).
+    """
     return not isinstance(
         entry,
         RequestRecord
@@ -40,18 +43,18 @@ def _client_needs(entry: Body, _: bytes) -> bool:
 def _person_needs(entry: Body, _: bytes) -> bool:
     if isinstance(entry, PersonSaidRecord):
         return entry.at_ms > time.time() * 1000 - SAID_MS
-    # What they approved is looked up in all of their records (`cluster.devices.replaced`).
+    # Past approvals are looked up on demand in the whole log (`cluster.devices.replaced`).
     return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)
 
 
 NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
-"""Which records each kind of device reads at every command."""
+"""For each device role, the test for the records that every command must replay."""
 
 
 def put_away(store: Store, needs: Needs) -> None:
-    """Take a snapshot when one is due; StateError where a record was altered that no command has read since."""
+    """Take a snapshot if one is due, after verifying the older records. Raise StateError if one was altered."""
     snapshot = store.snapshot
     if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):
         store.rest.go_on(store.height)
-        kept = snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000)
-        store.append([note(kept)])
+        new_snapshot = snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000)
+        store.append([note(new_snapshot)])

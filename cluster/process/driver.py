@@ -1,8 +1,9 @@
-"""The one loop that serves every machine: it brings letters, time and the owner's words in, and carries Steps out.
+"""The event loop for every protocol machine. It feeds in messages, time and owner commands, and executes the
+Steps.
 
-A Step's records are committed before any of its letters leaves; several Steps that came in together share one
-commit. Entropy comes from the system, here and nowhere else. A storage error ends the process: what was being
-written is unknown, and is read again at the next start.
+A Step's records are committed before any of its messages is sent, and Steps from the same batch of input share
+one commit. The machines get their entropy from the system through this loop. A storage error ends the process,
+because the outcome of the write is unknown until the next start reloads the log.
 """
 
 from __future__ import annotations
@@ -39,66 +40,66 @@ __all__ = [
 ENTROPY_BYTES = 32
 
 LONGEST_POLL_MS = 500
-"""The loop turns at least this often, so that connections are looked after."""
+"""The maximum poll timeout, so that connections are checked regularly."""
 
 HELD_POLL_MS = 100
-"""How soon letters that did not leave are tried again."""
+"""The poll timeout while unsent messages are waiting to be retried."""
 
 IDLE_AFTER_MS = 20
-"""How long nothing must come before work ahead is done: shorter than this, a signature is under way."""
+"""The quiet time before idle work starts. After a shorter pause, a signing session is probably in progress."""
 
 HELD_MESSAGES = 64
 HELD_BYTES = 8 * 1024 * 1024
 HELD_MS = 20_000
-"""What is kept for one peer that cannot be reached: so many letters and bytes, and for so long."""
+"""The limits on unsent messages queued for one unreachable peer: count, bytes and age."""
 
 
 class Machine(Protocol):
-    """A node, a coordinator or a client: pure, and driven from here."""
+    """A protocol machine without I/O, such as a node, a coordinator or a client."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """The first step after a start."""
+        """Return the first step after the process starts."""
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """A letter arrived over the connection of the holder of this identity key."""
+        """Handle a message that arrived on the connection of the identity key `sender`."""
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Time has passed."""
+        """Handle an expired timer."""
 
 
 class Memory(Protocol):
-    """Where records go (`cluster.storage.store`)."""
+    """The durable store for a machine's records (`cluster.storage.store`)."""
 
     def append(self, records: Sequence[Record]) -> object:
-        """Commit these records, all or none, before it returns."""
+        """Commit the records atomically before returning."""
 
 
 class Transcript(Protocol):
-    """Where the letters that pass are written down, if anywhere (`cluster.storage.transcript_file`)."""
+    """A log of sent and received messages (`cluster.storage.transcript_file`)."""
 
     def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """A letter came from the holder of this identity key."""
+        """Record a message received from the identity key `sender`."""
 
     def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """A letter is about to leave."""
+        """Record a message that is about to be sent."""
 
 
 class NoTranscript:
-    """What becomes of letters by default: nobody writes them down."""
+    """The default transcript, which records nothing."""
 
     def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """Nothing."""
+        """Do nothing."""
 
     def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 Clock = Callable[[], Now]
-"""Reads both clocks at once."""
+"""Returns the current wall-clock and monotonic time."""
 
 
 def system_clock() -> Now:
-    """This machine's clocks; only Linux tells how long it slept."""
+    """Read the system's wall and monotonic clocks, and on Linux the time spent suspended."""
     wall_ms, monotonic_ms = time.time_ns() // 1_000_000, time.monotonic_ns() // 1_000_000
     if not hasattr(time, "CLOCK_BOOTTIME"):
         return Now(wall_ms, monotonic_ms)
@@ -107,7 +108,7 @@ def system_clock() -> Now:
 
 
 class _Held:
-    """Letters for one addressee that did not leave yet: bounded, the oldest go first, and none grows old."""
+    """A bounded queue of unsent messages for one addressee. It drops the oldest when full, and any that expire."""
 
     __slots__ = ("_messages", "_size")
 
@@ -135,25 +136,24 @@ class _Held:
         self._size -= len(self._messages.popleft()[1].letter)
 
 
-def _ask_nobody(_: Question) -> None:
-    """What becomes of questions by default: the owner finds them with `assent pending`."""
+def _ignore_question(_: Question) -> None:
+    """Ignore a question. The owner can still list it with `assent pending`."""
 
 
-def _tell_nobody(_: Notice) -> None:
-    """What becomes of notices by default: the owner finds them with `assent status`."""
+def _ignore_notice(_: Notice) -> None:
+    """Ignore a notice. The owner can still see it with `assent status`."""
 
 
 def _nothing() -> None:
-    """What is done by default before a turn, and once a step is carried out."""
+    """Do nothing, as the default for `on_turn` and `on_carried`."""
 
 
 def _no_work() -> bool:
-    """What is done by default when there is nothing to do."""
     return False
 
 
 class Driver:
-    """Drives one machine over its memory and its connections."""
+    """Runs one protocol machine against its store and its connections."""
 
     def __init__(
         self,
@@ -162,27 +162,27 @@ class Driver:
         links: Links,
         *,
         clock: Clock = system_clock,
-        on_question: Callable[[Question], None] = _ask_nobody,
-        on_notice: Callable[[Notice], None] = _tell_nobody,
+        on_question: Callable[[Question], None] = _ignore_question,
+        on_notice: Callable[[Notice], None] = _ignore_notice,
         on_carried: Callable[[], None] = _nothing,
         on_turn: Callable[[], None] = _nothing,
         idle: Callable[[], bool] = _no_work,
         transcript: Transcript = NoTranscript(),  # noqa: B008
     ) -> None:
-        """Nothing happens before `run`.
+        """Set up the loop. Nothing happens until `run` or `do` is called.
 
         Args:
-            machine: has read the records of its earlier runs.
-            memory: where its records go.
-            links: its connections; the caller closes them.
-            clock: reads both clocks.
-            on_question: shows a question to the owner; must not wait.
-            on_notice: tells the owner something; must not wait.
-            on_turn: called before anything else in each turn of the loop; must not wait.
-            on_carried: called once a step's records are committed and its letters have left, for the log.
-            idle: does a little work ahead while nothing else is to be done; whether there was any. It is asked
-                again once something has come.
-            transcript: is told of each letter before it is acted upon, and before it leaves.
+            machine: the protocol machine, with its stored records already replayed.
+            memory: the store for its records.
+            links: its connections, which the caller must close.
+            clock: returns the current time.
+            on_question: shows a question to the owner. It must not block.
+            on_notice: shows a notice to the owner. It must not block.
+            on_turn: called at the start of each loop iteration. It must not block.
+            on_carried: called after a step's records are committed and its messages sent, for logging.
+            idle: does a little background work and returns True if there was any. After it returns False, it is
+                not called again until new input has arrived.
+            transcript: records each message before it is handled or sent.
         """
         self._machine = machine
         self._memory = memory
@@ -202,55 +202,57 @@ class Driver:
         self._stopped = False
         self._signal = 0
         self.oversize = 0
-        """How many letters of our own machine were too large to be sent; each is a bug."""
+        """The number of outgoing messages dropped as too large. Each one indicates a bug."""
 
     def do(self, act: Callable[[Now, bytes], Step]) -> Step:
-        """Let the machine take one step, commit it, and send what it says: for the owner's commands."""
+        """Run one step of the machine, such as an owner's command, then commit its records and send its messages."""
         step = act(self._clock(), os.urandom(ENTROPY_BYTES))
         self._carry_out([step])
         return step
 
     def stop(self) -> None:
-        """End `run` after this turn of the loop."""
+        """Make `run` return after the current loop iteration."""
         self._stopped = True
 
     def run(self, control: ControlServer | None = None, until: Callable[[], bool] = lambda: False) -> int:
-        """Serve until `stop`, SIGTERM or SIGINT, or until `until` is true after a turn; may be called again.
+        """Run the loop until `stop` is called, SIGTERM or SIGINT arrives, or `until()` is true. May be called again.
 
         Returns:
-            the number of the signal that ended it, or 0.
+            the number of the signal that stopped the loop, or 0.
 
         Raises:
-            StorageFault: writing failed; the process must end.
+            StorageFault: a write failed, and the process must exit.
         """
         with self._signals() as wake:
             if not self._started:
                 self._started = True
                 self.do(self._machine.start)
             while not self._stopped and not until():
-                knocked = self._poll(wake, control)
-                self._turn(control if knocked else None)
+                control_ready = self._poll(wake, control)
+                self._turn(control if control_ready else None)
         return self._signal
 
     def _turn(self, control: ControlServer | None) -> None:
-        """Everything that is due now, in order: letters, time, the owner, letters that did not leave before."""
+        """Run one iteration: handle messages, timers and owner commands, then retry unsent messages."""
         self._on_turn()
         arrived = self._links.receive()
         if arrived:
-            self._carry_out([self._receive(one) for one in arrived])
+            self._carry_out([self._receive(message) for message in arrived])
         if self._wake_at_ms is not None and self._clock().monotonic_ms >= self._wake_at_ms:
             self.do(self._machine.tick)
         if control is not None:
             control.service()
         self._flush()
 
-    def _receive(self, one: Arrived) -> Step:
+    def _receive(self, arrived: Arrived) -> Step:
         now = self._clock()
-        self._transcript.heard(one.sender, one.letter, one.signature, now.wall_ms)
-        return self._machine.receive(one.sender, one.letter, one.signature, now, os.urandom(ENTROPY_BYTES))
+        self._transcript.heard(arrived.sender, arrived.letter, arrived.signature, now.wall_ms)
+        return self._machine.receive(
+            arrived.sender, arrived.letter, arrived.signature, now, os.urandom(ENTROPY_BYTES)
+        )
 
     def _carry_out(self, steps: Sequence[Step]) -> None:
-        """Commit first, then speak: the order on which every promise of a machine rests."""
+        """Commit all records, then send. Every safety guarantee of the machines depends on this order."""
         records = [record for step in steps for record in step.store]
         if records:
             self._memory.append(records)
@@ -289,13 +291,13 @@ class Driver:
                 del self._held[addressee]
 
     def _poll(self, wake: socket.socket, control: ControlServer | None) -> bool:
-        """Wait until there is something to do; whether that may be something for the control socket."""
+        """Wait for input or a timer. Return True if the control socket may need service."""
         links = tuple(self._links.pollables())
-        knocks = control.pollables() if control is not None else ()
-        patience_ms = self._patience_ms()
+        control_fds = control.pollables() if control is not None else ()
+        timeout_ms = self._poll_timeout_ms()
         if self._idle_in_ms is not None:
-            patience_ms = min(patience_ms, self._idle_in_ms)
-        ready = self._poller(wake.fileno(), links, knocks).poll(patience_ms)
+            timeout_ms = min(timeout_ms, self._idle_in_ms)
+        ready = self._poller(wake.fileno(), links, control_fds).poll(timeout_ms)
         if ready:
             self._idle_in_ms = IDLE_AFTER_MS
         elif self._idle_in_ms is not None:
@@ -303,25 +305,27 @@ class Driver:
         if (wake.fileno(), select.POLLIN) in ready:
             with suppress(BlockingIOError):
                 wake.recv(64)
-        # A command under way has deadlines, so it is looked after each turn.
-        return len(knocks) > 1 or any(descriptor == knocks[0][0] for descriptor, _ in ready if knocks)
+        # An open control connection has deadlines, so it is serviced on every iteration.
+        return len(control_fds) > 1 or any(
+            descriptor == control_fds[0][0] for descriptor, _ in ready if control_fds
+        )
 
     def _poller(
-        self, wake: int, links: tuple[Pollable, ...], knocks: tuple[tuple[int, int], ...]
+        self, wake: int, links: tuple[Pollable, ...], control_fds: tuple[tuple[int, int], ...]
     ) -> zmq.Poller:
-        """The poller of these, the same one as long as they are the same."""
-        what = (wake, *links, *knocks)
-        if self._polled is None or self._polled[1] != what:
+        """Return a poller for these sockets, reusing the previous one if they have not changed."""
+        pollables = (wake, *links, *control_fds)
+        if self._polled is None or self._polled[1] != pollables:
             poller = zmq.Poller()
             poller.register(wake, select.POLLIN)
             for link in links:
                 poller.register(link, zmq.POLLIN)
-            for descriptor, flags in knocks:
+            for descriptor, flags in control_fds:
                 poller.register(descriptor, flags)
-            self._polled = (poller, what)
+            self._polled = (poller, pollables)
         return self._polled[0]
 
-    def _patience_ms(self) -> int:
+    def _poll_timeout_ms(self) -> int:
         longest = HELD_POLL_MS if self._held else LONGEST_POLL_MS
         if self._wake_at_ms is None:
             return longest
@@ -329,7 +333,7 @@ class Driver:
 
     @contextmanager
     def _signals(self) -> Iterator[socket.socket]:
-        """Turn SIGTERM and SIGINT into the end of the loop; a signal never interrupts a step or a commit."""
+        """Make SIGTERM and SIGINT stop the loop, without interrupting a step or a commit."""
         reader, writer = socket.socketpair()
         with reader, writer:
             reader.setblocking(False)
@@ -338,17 +342,17 @@ class Driver:
                 yield reader
                 return
             wakeup = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
-            before = {
+            previous_handlers = {
                 number: signal.signal(number, self.on_signal) for number in (signal.SIGTERM, signal.SIGINT)
             }
             try:
                 yield reader
             finally:
-                for number, handler in before.items():
+                for number, handler in previous_handlers.items():
                     signal.signal(number, handler)
                 signal.set_wakeup_fd(wakeup)
 
     def on_signal(self, number: int, _: FrameType | None) -> None:
-        """A handler that ends `run` after this turn of the loop."""
+        """Handle a signal by making `run` return after the current loop iteration."""
         self._signal = number
         self._stopped = True

@@ -1,4 +1,4 @@
-"""The `door:` section of config.yaml: where phones reach the coordinator, and where their page is."""
+"""The gateway's section (`door:`) of config.yaml: how phones reach the coordinator, and where their web page is."""
 
 from __future__ import annotations
 
@@ -27,28 +27,34 @@ __all__ = [
 ]
 
 TRYING = ("regtest", "signet")
-"""The networks on which a machine with a share may serve the page: elsewhere its thief would have two."""
+"""The networks on which a machine with a key share may serve the page. Compromising it would expose two shares."""
 
 APP = ("https://localhost", "capacitor://localhost")
-"""What the page is called inside the app, on Android and on iOS."""
+"""The page's origin inside the Android app and the iOS app."""
 
 _KEYS = ("listen", "address", "certificate", "key", "page", "origins", "push_services", "payers")
 
-_WHERE = re.compile(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]|(?P<host>[0-9A-Za-z.-]+)):(?P<port>[0-9]{1,5})")
+_HOST_PORT = re.compile(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]|(?P<host>[0-9A-Za-z.-]+)):(?P<port>[0-9]{1,5})")
 _LISTEN = "write an address of this machine and a port, like 127.0.0.1:7712"
-_ADDRESS = "write how phones reach the door, like home.example:443"
-_PAGE = "write where the page is, like https://wallet.example/"
-_SERVICES = "write a list of addresses like https://push.example"
-_ALONE = "without `certificate` and `key` a door listens on loopback alone, behind a proxy (`assent pages on-a-phone`)"
+_ADDRESS = "write the address at which phones reach the gateway, like home.example:443"
+_PAGE = "write the page's URL, like https://wallet.example/"
+_SERVICES = "write a list of URLs like https://push.example"
+_NEEDS_TLS = (
+    "without `certificate` and `key` the gateway may listen only on loopback, behind a proxy "
+    "(`assent pages on-a-phone`)"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class GatewayConfig:
-    """A door for phones.
+    """The settings of the gateway for phones.
 
-    `address` is how phones reach it (`host:port`), if not where it listens. `page` is where the page is, unless the
-    door itself serves it; `origins` are further pages that may dial. `push_services` are named beside those of the
-    browsers. `payers` are the nodes on which payments may be typed; None: all of them.
+    Attributes:
+        address: the public `host:port`, if it differs from `listen`.
+        page: the URL of the phone's web page, unless the gateway serves it (`serves_page`).
+        origins: further web origins that may connect.
+        push_services: push services to allow in addition to those of the common browsers.
+        payers: the nodes on which payments may be entered, or None for all.
     """
 
     listen: str = "127.0.0.1:7712"
@@ -63,13 +69,13 @@ class GatewayConfig:
 
     @property
     def where(self) -> str:
-        """How phones reach it: this machine by its name, as browsers make no passkey for a number."""
-        found = self.address or self.listen
-        return f"localhost:{found.rpartition(':')[2]}" if is_loopback(host_of(found)) else found
+        """The public `host:port`. Loopback becomes `localhost`, because browsers refuse passkeys for an IP address."""
+        public = self.address or self.listen
+        return f"localhost:{public.rpartition(':')[2]}" if is_loopback(host_of(public)) else public
 
     @property
     def page_url(self) -> str:
-        """Where phones find the page; "" when nobody said."""
+        """The URL of the phone's web page, or "" if none is configured."""
         if not self.serves_page:
             return self.page
         is_plain = self.certificate is None and is_loopback(host_of(self.where))
@@ -77,37 +83,42 @@ class GatewayConfig:
 
     @property
     def allowed(self) -> tuple[str, ...]:
-        """The pages that may dial, as browsers name them; (): any, since only keys count."""
+        """The web origins that may connect. If empty, any origin may, since only keys grant access."""
         named = (*([_origin(self.page_url)] if self.page_url else []), *self.origins)
         return (*named, *APP) if named else ()
 
     def check(self) -> None:
-        """UsageError unless it can listen like this."""
+        """Raise UsageError if the listen address is invalid, or is not loopback and there is no certificate."""
         host, _ = listening(self.listen)
         if self.certificate is None and not is_loopback(host):
-            raise UsageError(f"{self.listen}: {_ALONE}")
+            raise UsageError(f"{self.listen}: {_NEEDS_TLS}", code="gateway-needs-tls")
 
 
 def listening(text: str) -> tuple[str, int]:
-    """Address and port to listen at; UsageError. A name might be another machine's tomorrow."""
-    found = _WHERE.fullmatch(text)
+    """Parse a listen address into IP address and port. Raise UsageError if it is invalid.
+
+    Host names other than `localhost` are rejected, because a name could later resolve to another machine.
+    """
+    match = _HOST_PORT.fullmatch(text)
     try:
-        if found is None or int(found["port"]) > 65_535:
+        if match is None or int(match["port"]) > 65_535:
             raise ValueError
-        host = str(found["six"] or found["host"]).replace("localhost", "127.0.0.1")
+        host = str(match["six"] or match["host"]).replace("localhost", "127.0.0.1")
         ipaddress.ip_address(host)
     except ValueError:
-        raise UsageError(f"'{text[:80]}' is no place to listen at: {_LISTEN}") from None
-    return host, int(found["port"])
+        raise UsageError(
+            f"'{text[:80]}' is not a valid listen address; {_LISTEN}", code="invalid-endpoint"
+        ) from None
+    return host, int(match["port"])
 
 
 def loopback_address(host: str) -> str:
-    """Return the address to listen at for a host that browsers take for this machine; "" for any other host."""
+    """Return the listen address for a host that browsers treat as this machine, or "" for any other host."""
     name = host.lower().rstrip(".")
     if f".{name}".endswith(".localhost"):
         return "127.0.0.1"
     try:
-        # inet_aton reads short forms such as 127.1, as browsers do.
+        # inet_aton accepts short forms such as 127.1, as browsers do.
         address = ipaddress.ip_address(name if ":" in name else socket.inet_aton(name))
     except (OSError, ValueError):
         return ""
@@ -118,28 +129,33 @@ def loopback_address(host: str) -> str:
 
 
 def check_where(text: str) -> str:
-    """How phones reach a door, if it is written as `host:port`; UsageError."""
-    if not _WHERE.fullmatch(text):
-        raise UsageError(f"'{text[:80]}' is not where phones reach a door: {_ADDRESS}")
+    """Validate and return the gateway's public address. Raise UsageError unless it is `host:port`."""
+    if not _HOST_PORT.fullmatch(text):
+        raise UsageError(f"'{text[:80]}' is not a valid gateway address; {_ADDRESS}", code="invalid-endpoint")
     return text
 
 
 def check_page(url: str) -> str:
-    """The page's address itself; UsageError unless browsers give a page from there keys and storage."""
+    """Validate and return a page URL. Raise UsageError unless it is a secure context, which keys and storage need."""
     try:
         parts = urlsplit(url)
-        parts.port  # noqa: B018 -- it raises
+        parts.port  # noqa: B018 -- raises ValueError for an invalid port
     except ValueError:
         parts = urlsplit("")
     plain = parts.scheme == "http" and is_loopback(parts.hostname or "")
-    sound = url.isascii() and url.isprintable() and not set(url) & set(" \"'<>\\#") and not parts.username
-    if not (sound and parts.hostname and (parts.scheme == "https" or plain)):
-        raise UsageError(f"'{url[:80]}' is no address of a page: {_PAGE}; http:// is for this machine alone")
+    is_well_formed = (
+        url.isascii() and url.isprintable() and not set(url) & set(" \"'<>\\#") and not parts.username
+    )
+    if not (is_well_formed and parts.hostname and (parts.scheme == "https" or plain)):
+        raise UsageError(
+            f"'{url[:80]}' is not a valid page URL; {_PAGE} (http:// only for this machine)",
+            code="invalid-page-url",
+        )
     return url
 
 
 def read_gateway(node: Node) -> GatewayConfig:
-    """The door that a section describes; ProfileError says which line is wrong."""
+    """Parse the `door:` section. Raise ProfileError with the line number if it is invalid."""
     fields = Fields(node, _KEYS)
     served, page = _page(fields)
     address = text_at(fields, "address", _ADDRESS)
@@ -147,7 +163,7 @@ def read_gateway(node: Node) -> GatewayConfig:
         address = address and check_where(address)
     except UsageError as wrong:
         raise wrong_at(fields, "address", str(wrong)) from None
-    found = GatewayConfig(
+    gateway = GatewayConfig(
         listen=text_at(fields, "listen", _LISTEN) or GatewayConfig().listen,
         address=address,
         certificate=file_at(fields, "certificate"),
@@ -158,18 +174,18 @@ def read_gateway(node: Node) -> GatewayConfig:
         push_services=tuple(_origins(fields, "push_services", _SERVICES)),
         payers=_payers(fields.get("payers")),
     )
-    if (found.certificate is None) != (found.key is None):
-        raise ProfileError(node.line, node.path, "`certificate` and `key` go together: name both or neither")
+    if (gateway.certificate is None) != (gateway.key is None):
+        raise ProfileError(node.line, node.path, "set both `certificate` and `key`, or neither")
     try:
-        found.check()
+        gateway.check()
     except UsageError as wrong:
         raise ProfileError(node.line, fields.path("listen"), str(wrong)) from None
-    return found
+    return gateway
 
 
 def write_gateway(gateway: GatewayConfig) -> list[str]:
-    """The lines of the section, as `assent start --phone` leaves them."""
-    words = {
+    """Return the lines of the `door:` section for a gateway configuration."""
+    scalars = {
         "listen": gateway.listen,
         "address": gateway.address,
         "certificate": str(gateway.certificate or ""),
@@ -179,7 +195,7 @@ def write_gateway(gateway: GatewayConfig) -> list[str]:
     lists = {"origins": gateway.origins, "push_services": gateway.push_services}
     return [
         "door:",
-        *(f"  {key}: {_text(value)}" for key, value in words.items() if value),
+        *(f"  {key}: {_text(value)}" for key, value in scalars.items() if value),
         *(["  page: true"] if gateway.serves_page else []),
         *(f"  {key}: {written_list(values)}" for key, values in lists.items() if values),
         *([] if gateway.payers is None else [f"  payers: {written_list(gateway.payers)}"]),
@@ -187,7 +203,7 @@ def write_gateway(gateway: GatewayConfig) -> list[str]:
 
 
 def written_list(values: Sequence[str]) -> str:
-    """Texts as a list in a settings file."""
+    """Format strings as a one-line YAML list."""
     return f"[{', '.join(map(_text, values))}]"
 
 
@@ -196,7 +212,7 @@ def _text(value: str) -> str:
 
 
 def _page(fields: Fields) -> tuple[bool, str]:
-    """Whether the door serves the page, or else where it is."""
+    """Parse `page:`, and return whether the gateway serves the page, and otherwise the page's URL."""
     node = fields.get("page")
     if isinstance(node, Scalar) and isinstance(node.value, bool):
         return node.value, ""
@@ -211,7 +227,7 @@ def _origins(fields: Fields, key: str, hint: str) -> Iterator[str]:
 
 
 def _payers(node: Node | None) -> tuple[str, ...] | None:
-    hint = "write a list of the names of nodes, like [phone]"
+    hint = "write a list of node names, like [phone]"
     return None if node is None else tuple(need_text(item, hint) for item in need_items(node, hint))
 
 
@@ -223,13 +239,13 @@ def _checked(node: Node, url: str) -> str:
 
 
 def _origin(url: str) -> str:
-    """Scheme, host and port of a URL, as a browser names the page that dials."""
+    """Return a URL's web origin (scheme, host and port), as a browser sends it."""
     parts = urlsplit(url)
     host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
-    usual = {"https": 443, "http": 80}[parts.scheme]
-    return f"{parts.scheme}://{host}" + ("" if parts.port in {None, usual} else f":{parts.port}")
+    default_port = {"https": 443, "http": 80}[parts.scheme]
+    return f"{parts.scheme}://{host}" + ("" if parts.port in {None, default_port} else f":{parts.port}")
 
 
 def host_of(where: str) -> str:
-    """The host of `host:port`."""
+    """Return the host part of `host:port`, without IPv6 brackets."""
     return where.rpartition(":")[0].strip("[]")

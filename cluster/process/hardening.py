@@ -1,7 +1,7 @@
-"""What a process does so that its secrets stay in it: no core dump, no look from outside, no swap, bounded memory.
+"""Process hardening that keeps secrets in memory: no core dumps, no tracing, no swap, and a memory limit.
 
-Each step is the system's to give. What it does not give is said in one line and costs no more than that: a
-node on a laptop without the right to lock memory is still a node.
+Each measure depends on the system. One that is unavailable causes only a warning, so a node still runs on a
+laptop that may not lock memory.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from pathlib import Path
 __all__ = ["MEMORY_BYTES", "bound_memory", "conceal_process", "lock_memory", "raise_descriptors"]
 
 MEMORY_BYTES = 2 * 1024**3
-"""The most address space a running node or coordinator may take, once the passphrase is checked."""
+"""The address space limit of a running node or coordinator, applied after the passphrase is checked."""
 
 WANTED_DESCRIPTORS = 8_192
-"""So many files and connections may be open at once, if the system gives as many."""
+"""The limit on open file descriptors to request, if the hard limit allows it."""
 
 _PR_SET_DUMPABLE = 4
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
@@ -25,10 +25,10 @@ _CAP_IPC_LOCK = 14
 
 
 def conceal_process() -> None:
-    """Let no crash leave an image of memory, and no other program of this user look inside; before any secret is read.
+    """Disable core dumps, and tracing by other processes of this user. Call this before any secret is read.
 
-    The limit alone would not do: a core pattern that is a pipe (systemd-coredump) ignores it. A process that is not
-    dumpable gives no core to anybody, and only root may trace it.
+    RLIMIT_CORE is not enough, because a piped core pattern (systemd-coredump) ignores it. A non-dumpable
+    process never dumps core, and only root can trace it.
     """
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     prctl = getattr(_libc(), "prctl", None)  # Linux only
@@ -37,35 +37,35 @@ def conceal_process() -> None:
 
 
 def lock_memory(most_bytes: int) -> str:
-    """Keep this process out of the swap from now on; why that cannot be, or nothing.
+    """Lock all current and future memory against swapping. Return "" on success, or the reason for failure.
 
-    All or nothing: below a limit that is smaller than what we may grow to, a later allocation would fail.
+    Nothing is locked if the limit is below `most_bytes`, because a later allocation would then fail.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_MEMLOCK)
     if not _may_lock(hard, most_bytes):
         return (
-            f"this system lets us lock {hard // 1024} KiB and {most_bytes // 1024} are needed; "
-            "raise LimitMEMLOCK (ulimit -l), or use no swap that is not encrypted"
+            f"the memory lock limit is {hard // 1024} KiB, but {most_bytes // 1024} KiB are needed; "
+            "raise LimitMEMLOCK (ulimit -l), or use only encrypted swap"
         )
     if soft != hard:
         resource.setrlimit(resource.RLIMIT_MEMLOCK, (hard, hard))
     mlockall = getattr(_libc(), "mlockall", None)
-    # ONFAULT: what is never touched (a thread's stack, a file that is only mapped) takes no memory.
+    # With ONFAULT, untouched pages (a thread's stack, a mapped file) use no memory.
     if mlockall is None or mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
-        reason = os.strerror(ctypes.get_errno()).lower() if mlockall is not None else "unknown here"
-        return f"the system refused to lock memory ({reason}); use no swap that is not encrypted"
+        reason = os.strerror(ctypes.get_errno()).lower() if mlockall is not None else "not supported"
+        return f"the system refused to lock memory ({reason}); use only encrypted swap"
     return ""
 
 
 def bound_memory(most_bytes: int) -> None:
-    """Bound the memory of this process: after this a flood of letters ends the process instead of the machine."""
+    """Limit the address space, so that a flood of messages kills this process rather than the whole machine."""
     _, hard = resource.getrlimit(resource.RLIMIT_AS)
     bound = most_bytes if hard == resource.RLIM_INFINITY else min(most_bytes, hard)
     resource.setrlimit(resource.RLIMIT_AS, (bound, hard))
 
 
 def raise_descriptors() -> None:
-    """Let as many connections stand open as the system gives: who only knocks must not keep others out."""
+    """Raise the limit on open descriptors, so that unauthenticated connections cannot crowd out real peers."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = WANTED_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(WANTED_DESCRIPTORS, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:
@@ -81,8 +81,8 @@ def _has_capability(number: int) -> bool:
         status = Path("/proc/self/status").read_text(encoding="utf-8", errors="replace")
     except OSError:
         return False
-    held = next((line.split()[1] for line in status.splitlines() if line.startswith("CapEff:")), "0")
-    return bool(int(held, 16) >> number & 1)
+    effective = next((line.split()[1] for line in status.splitlines() if line.startswith("CapEff:")), "0")
+    return bool(int(effective, 16) >> number & 1)
 
 
 def _libc() -> ctypes.CDLL:

@@ -1,4 +1,4 @@
-"""What a running machine does with its records while nothing else is to be done."""
+"""Maintenance of the record log that a running process does while it is idle."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from cluster.storage.archive import Archive
 from cluster.storage.store import Store
 
 VERIFIED_AT_ONCE = 64
-"""How many old records are verified between two looks at the connections: about a millisecond's work."""
+"""The number of old records verified between two polls of the connections, about a millisecond of work."""
 
 
 class PutsAway(Protocol):
-    """A machine that can do without what has ended."""
+    """A protocol machine that can take a snapshot, after which start-up skips its finished work."""
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Put it away."""
+        """Return the step that stores a snapshot."""
 
 
 def put_away(archive: Archive, machine: PutsAway, driver: Driver) -> bool:
-    """Note where records stand and, when one is due, take a snapshot; whether there was anything to do."""
+    """Index more records, or take a snapshot if one is due. Return False if there was nothing to do."""
     if archive.mark_more():
         return True
     if not archive.is_due:
@@ -32,13 +32,16 @@ def put_away(archive: Archive, machine: PutsAway, driver: Driver) -> bool:
     return True
 
 
-def verify_rest(store: Store, found: Callable[[str], object]) -> bool:
-    """Verify some of the records that the start passed over; `found` is told once where they were altered."""
+def verify_rest(store: Store, on_fault: Callable[[str], object]) -> bool:
+    """Verify a batch of the records skipped at start-up. Return False if none remain.
+
+    If a record was altered, call `on_fault` once with the error message and stop verifying.
+    """
     if store.rest.is_done:
         return False
     try:
         store.rest.go_on(VERIFIED_AT_ONCE)
     except StateError as fault:
         store.rest.give_up()
-        found(str(fault))
+        on_fault(str(fault))
     return True

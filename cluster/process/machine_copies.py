@@ -1,8 +1,8 @@
-"""Hears from Linux that this virtual machine is a copy, or was put back: its vmgenid driver says so, if it can.
+"""Detects that this virtual machine was cloned or restored from a snapshot, using Linux's vmgenid driver.
 
-A memory that was copied must not use its nonces again. The kernel tells by a uevent (`NEW_VMGENID=1`) on a netlink
-socket that anyone may open; where the hypervisor, the kernel or a sandbox gives none, nothing is heard, and only the
-clocks are left (docs/limits.md).
+A copied process must not reuse its nonces. The kernel sends a uevent (`NEW_VMGENID=1`) on an unprivileged
+netlink socket. If the hypervisor, the kernel or a sandbox does not provide it, only the clock checks remain
+(docs/limits.md).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _MOST_AT_ONCE = 256
 
 
 class CopyWatch:
-    """An open ear for the kernel's word; asking costs a system call, and never waits."""
+    """A listener for the kernel's vmgenid event. Polling it costs one system call and never blocks."""
 
     def __init__(self) -> None:
         self._socket: socket.socket | None = None
@@ -36,31 +36,31 @@ class CopyWatch:
 
     @property
     def listens(self) -> bool:
-        """Whether the system lets us hear; not whether it would ever speak."""
+        """True if the netlink socket is open. The hypervisor may still never send the event."""
         return self._socket is not None
 
     def copied(self) -> bool:
-        """Whether the kernel has said, since this was asked last, that the machine is a copy."""
+        """Return True if the kernel has reported a copy of this machine since the previous call."""
         if self._socket is None:
             return False
-        found = False
+        is_copied = False
         for _ in range(_MOST_AT_ONCE):
             try:
                 message, sender = self._socket.recvfrom(_MOST_BYTES)
             except BlockingIOError:
                 break
             except OSError:
-                return True  # messages were lost: this may have been among them
-            found = found or is_copy(message, sender)
-        return found
+                return True  # events were lost, and one of them may have reported a copy
+            is_copied = is_copied or is_copy(message, sender)
+        return is_copied
 
     def close(self) -> None:
-        """Hear no more; harmless twice."""
+        """Close the socket. Safe to call twice."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None
 
 
 def is_copy(message: bytes, sender: tuple[int, int]) -> bool:
-    """Whether a uevent says that this machine is a copy; only the kernel (port 0) is believed."""
+    """Return True if a uevent reports a copy of this machine and comes from the kernel (netlink port 0)."""
     return sender[0] == 0 and _EVENT in message.split(b"\0")

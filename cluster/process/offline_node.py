@@ -1,4 +1,4 @@
-"""Puts an offline node together from its data directory, for one command: no loop, no socket, no clock."""
+"""Assembles an air-gapped signer from its data directory for one command, without an event loop, sockets or a clock."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from curve import blind
 
 @dataclass(frozen=True, slots=True)
 class _Files:
-    """A file for each pool."""
+    """Stores each wallet's sealed nonce pool in its own file."""
 
     directory: Path
 
@@ -42,10 +42,11 @@ class _Files:
 
 @contextmanager
 def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[Premises]:
-    """The node over its records; `rescuers` may bring it a rescue, and nothing else."""
+    """Yield the air-gapped node and its storage, loaded from the record log. `rescuers` may submit only a rescue."""
     if party.config.chain:
         raise ConfigError(
-            f"{party.datadir.config_file}: `chain:` says that this node is online; take it out first"
+            f"{party.datadir.config_file}: an air-gapped signer cannot have a chain backend; remove `chain:` first",
+            code="node-is-online",
         )
     check_backend()
     blind(os.urandom(32))

@@ -1,9 +1,9 @@
-"""Makes sure that the code about to hold a key share is ours: nobody else may own our package names.
+"""Checks that Assent's package names resolve to Assent's own code before a key share is loaded.
 
-Assent is an application in an environment of its own, and its packages have plain names (`policy`, `curve`),
-which other distributions use too. If one of them were installed beside us, `import policy` could load a
-stranger's rules. The command asks `ownership_fault` before anything else, and refuses to run on an answer.
-This finds mistakes and careless installs; it cannot stop someone who can already write into the environment.
+The packages have generic names (`policy`, `curve`) that other distributions use too. If one of those were
+installed in the same environment, `import policy` could load foreign rules. The CLI calls `ownership_fault`
+first and refuses to run if it reports a problem. This catches installation mistakes. It cannot stop an attacker
+who can already write to the environment.
 """
 
 from __future__ import annotations
@@ -26,21 +26,24 @@ __all__ = ["DISTRIBUTION", "PACKAGES", "ownership_fault"]
 DISTRIBUTION = "assent"
 PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
 
-# A first segment only: `policy/…`, `policy.py`, `policy.cpython-311-….so`; not `boto/policy.py`.
+# Matches only a first path segment: `policy/…`, `policy.py` or `policy.cpython-311-….so`, but not
+# `boto/policy.py`.
 _TOP_LEVEL = re.compile(rf'\n"?({"|".join(PACKAGES)})(?:/|\.)')
 
 
 def ownership_fault() -> str | None:
-    """One line saying who else owns a name of ours, or which package is foreign; None if all is well."""
+    """Return a one-line description of a package name conflict or a foreign package, or None if there is none."""
     home = Path(__file__).resolve().parents[2]
     return _claimed_by_another() or _not_from_home(home) or _not_installed_here(home)
 
 
 def _installed() -> Iterator[Traversable]:
-    """What installers have left of each distribution on the path, in folders or in archives."""
+    """Yield the metadata directory of each distribution on `sys.path`, including those in zip archives."""
     for entry in map(Path, sys.path):
         with suppress(OSError):
-            yield from (one for one in _inside(entry) if one.name.lower().endswith(("dist-info", "egg-info")))
+            yield from (
+                item for item in _inside(entry) if item.name.lower().endswith(("dist-info", "egg-info"))
+            )
 
 
 def _inside(entry: Path) -> Iterator[Traversable]:
@@ -66,14 +69,14 @@ def _is_ours(info: Traversable) -> bool:
 
 
 def _claimed_by_another() -> str | None:
-    """Look for a distribution other than ours whose files would stand under one of our names."""
+    """Return an error message if another distribution has files under one of our package names, or None."""
     for info in _installed():
         for package in _claims(info):
-            said = _text(info, "METADATA") or _text(info, "PKG-INFO")
-            fields = dict(reversed(re.findall(r"(?m)^(Name|Version): *(\S+)", said)))
-            name = fields.get("Name", "a distribution without a name")
+            metadata = _text(info, "METADATA") or _text(info, "PKG-INFO")
+            fields = dict(reversed(re.findall(r"(?m)^(Name|Version): *(\S+)", metadata)))
+            name = fields.get("Name", "(unnamed)")
             if name.lower() == DISTRIBUTION:
-                break  # by its metadata: an installer that was stopped leaves a folder of another name
+                break  # check the metadata, because an interrupted installer leaves a renamed directory
             return (
                 f"the package name '{package}' also belongs to the installed distribution {name} "
                 f"{fields.get('Version')}: install Assent in an environment of its own, or remove {name}"
@@ -82,37 +85,39 @@ def _claimed_by_another() -> str | None:
 
 
 def _claims(info: Traversable) -> list[str]:
-    """Our names among the top-level names of a distribution, from its own list of files."""
-    said = _text(info, "top_level.txt").split()
+    """Return those of our package names that appear in a distribution's top-level names or file list."""
+    top_level = _text(info, "top_level.txt").split()
     files = _text(info, "RECORD") or _text(info, "installed-files.txt")
-    return [package for package in PACKAGES if package in said] + _TOP_LEVEL.findall(f"\n{files}")
+    return [package for package in PACKAGES if package in top_level] + _TOP_LEVEL.findall(f"\n{files}")
 
 
 def _not_from_home(home: Path) -> str | None:
-    """Look for a package of ours that this process loaded, or would load, from some other place."""
+    """Return an error message if one of our packages is, or would be, loaded from outside `home`, or None."""
     for package in PACKAGES:
         loaded = sys.modules.get(package)
         spec = loaded.__spec__ if loaded is not None else find_spec(package)
         if spec is None or spec.origin is None:
-            return f"the package '{package}' is missing from Assent in {home}: install it anew"
+            return f"the package '{package}' is missing from Assent in {home}; reinstall Assent"
         if Path(spec.origin).resolve().parent != home / package:
-            return f"the package '{package}' comes from {spec.origin}, not from Assent's own place {home}"
+            return f"the package '{package}' comes from {spec.origin}, not from Assent's directory {home}"
     return None
 
 
 def _not_installed_here(home: Path) -> str | None:
-    """Look whether the distribution called assent is this very code, and the only one."""
+    """Return an error message unless every installed `assent` distribution is this code and one exists, or None."""
     ours = tuple(filter(_is_ours, _installed()))
     if not ours:
         return f"Assent in {home} runs without being installed: use the environment that `make env` creates"
-    for place in map(_place, ours):
-        if place != home:
-            return f"the installed '{DISTRIBUTION}' is in {place}, and this code in {home}: keep only one"
+    for location in map(_package_root, ours):
+        if location != home:
+            return (
+                f"the installed '{DISTRIBUTION}' is in {location}, but this code is in {home}; keep only one"
+            )
     return None
 
 
-def _place(info: Traversable) -> Path:
-    """Where a distribution's packages are loaded from; an editable one names it in direct_url.json."""
+def _package_root(info: Traversable) -> Path:
+    """Return the directory of a distribution's packages. An editable install names it in direct_url.json."""
     try:
         direct = json.loads(_text(info, "direct_url.json") or "{}")
         if direct.get("dir_info", {}).get("editable"):

@@ -1,4 +1,4 @@
-"""One party's data directory, opened: what it is, its public part, its records, its roster and, unlocked, its keys."""
+"""An opened data directory: the party's configuration, public part, record log and roster, and access to its keys."""
 
 from __future__ import annotations
 
@@ -38,16 +38,16 @@ __all__ = [
 _SEED_PURPOSE = "seed"
 
 DEVICE_PATIENCE_S = 20.0
-"""So long a device's command waits until another has read or written: none stays in while it waits for people."""
+"""How long a client's or approver's command waits for the lock. No command holds the lock while it waits for people."""
 
 
 def public_file(datadir: DataDir) -> Path:
-    """Where the public part is."""
+    """Return the path of the party's public part."""
     return datadir.path / "public.json"
 
 
 def seal_seed(seed: Seed, passphrase: bytes, cost: KdfCost) -> bytes:
-    """The seed as it lies on disk."""
+    """Encrypt a seed under a passphrase, for the seed file."""
     return seal(
         seed.expose(),
         passphrase,
@@ -59,22 +59,22 @@ def seal_seed(seed: Seed, passphrase: bytes, cost: KdfCost) -> bytes:
 
 
 def unseal_seed(datadir: DataDir, passphrase: bytes) -> Seed:
-    """The seed; WrongPassphrase, or StateError when the file is missing or damaged."""
+    """Read and decrypt the seed file. Raise WrongPassphrase, or StateError if the file is missing or damaged."""
     try:
         return Seed(unseal(read_private(datadir.seed_file), passphrase, purpose=_SEED_PURPOSE))
     except WrongPassphrase:
         raise WrongPassphrase(f"wrong passphrase for {datadir.path}") from None
     except StateError as error:
         raise StateError(
-            f"{datadir.seed_file}: {str(error).removeprefix(f'{datadir.seed_file}: ')}"
+            f"{datadir.seed_file}: {str(error).removeprefix(f'{datadir.seed_file}: ')}", code=error.code
         ) from None
     except ValueError as error:
-        raise StateError(f"{datadir.seed_file}: {error}") from None
+        raise StateError(f"{datadir.seed_file}: {error}", code="sealed-file-corrupt") from None
 
 
 @dataclass(slots=True)
 class Party:
-    """One party, while its data directory is ours alone; a device's command that waits leaves it to others."""
+    """A party with its data directory locked. A client's or approver's command releases the lock while it waits."""
 
     datadir: DataDir
     config: Config
@@ -84,58 +84,65 @@ class Party:
     roster_exact: bytes = b""
     lock: DataDirLock | None = None
     left: Head | None = None
-    """How far its records had come when it was left to others; None while it is ours."""
+    """The log head at which `leave` released the lock, or None while the lock is held."""
 
     @property
     def records(self) -> Iterator[Record]:
-        """All records in order, read from the disk each time."""
+        """All records in order, read from disk on each access."""
         self.enter()
         return self.store.read()
 
     @property
     def standing(self) -> Iterator[Record]:
-        """Those of them that a start reads."""
+        """The records that start-up replays."""
         self.enter()
         return (record for record, _ in self.store.standing())
 
     @property
     def roster_digest(self) -> bytes:
-        """By what letters name its roster."""
+        """The hash that identifies this party's roster in messages."""
         return digest(self.roster_exact)
 
     def need_roster(self) -> Roster:
-        """The roster that the owner accepted; StateError when there is none yet."""
+        """Return the accepted roster. Raise StateError if there is none yet."""
         if self.roster is None:
-            raise StateError("no roster was accepted here yet: `assent roster accept FILE`")
+            raise StateError(
+                "no roster has been accepted yet; run `assent roster accept FILE`", code="no-roster"
+            )
         return self.roster
 
     @property
     def coordinators(self) -> tuple[CoordinatorEntry, ...]:
-        """Those of the roster, each where it is reached now; ConfigError when config.yaml names another."""
+        """The roster's coordinators, with the endpoints overridden in config.yaml.
+
+        An unknown name raises ConfigError.
+        """
         entries, moved = self.need_roster().coordinators, self.config.coordinators
         unknown = moved.keys() - {entry.name for entry in entries}
         if unknown:
             raise ConfigError(
-                f"{self.datadir.config_file}: coordinators: {min(unknown)} is no coordinator of the roster "
-                f"({', '.join(entry.name for entry in entries)})"
+                f"{self.datadir.config_file}: coordinators: {min(unknown)} is not a coordinator in the roster "
+                f"({', '.join(entry.name for entry in entries)})",
+                code="unknown-coordinator",
             )
         return tuple(replace(entry, endpoint=moved.get(entry.name, entry.endpoint)) for entry in entries)
 
     def keys(self, seed: Seed) -> Keys:
-        """The keys of the seed, which must be those of the public part; StateError."""
+        """Return the seed's keys. Raise StateError if they do not match the party's public part."""
         keys = seed.keys(self.config.network)
         if keys.identity().public != self.part.identity:
             raise StateError(
-                f"{self.datadir.seed_file}: this seed is not the one of {self.part.name}'s public part"
+                f"{self.datadir.seed_file}: this seed does not match {self.part.name}'s public part",
+                code="seed-mismatch",
             )
         return keys
 
     def append_records(self, *bodies: Body, wallet_id: bytes = NO_WALLET) -> None:
-        """Write these down, all or none, before it returns."""
+        """Encode record bodies and commit them atomically."""
         self.append([note(body, wallet_id) for body in bodies])
 
     def append(self, records: Sequence[Record]) -> None:
-        """As `remember`; a device that has left its directory to others enters it for this."""
+        """Commit records atomically. If the lock was released, take it just for this commit."""
         if self.left is None:
             self.store.append(records)
             return
@@ -144,7 +151,7 @@ class Party:
         self.leave()
 
     def leave(self) -> None:
-        """Let other commands of this device work here; harmless twice. What was read of the records stays known."""
+        """Close the log and release the lock for other commands, remembering the verified head. Safe to call twice."""
         if self.left is None:
             if self.config.role in NEEDED:
                 put_away(self.store, NEEDED[self.config.role])
@@ -152,7 +159,7 @@ class Party:
             self.close()
 
     def enter(self) -> None:
-        """Have the directory again; StateError when others do not let go of it, or other records stand there."""
+        """Take the lock again and reopen the log. Raise StateError on a timeout, or if the log was replaced."""
         if self.left is None:
             return
         self.lock = self.datadir.lock(DEVICE_PATIENCE_S)
@@ -163,12 +170,13 @@ class Party:
             same = False
         if not same:
             raise StateError(
-                f"{self.datadir.database}: other records stand here than when this command began"
+                f"{self.datadir.database}: the record log was replaced while this command was running",
+                code="database-replaced",
             )
         self.left = None
 
     def close(self) -> None:
-        """Let go of records and directory; harmless twice."""
+        """Close the log and release the lock. Safe to call twice."""
         self.store.close()
         if self.lock is not None:
             self.lock.release()
@@ -176,20 +184,25 @@ class Party:
 
 @contextmanager
 def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
-    """A party's data directory, locked while the block runs.
+    """Open a party's data directory and lock it for the duration of the block.
 
     Raises:
-        ConfigError: it belongs to another role, or to mainnet without leave.
-        StateError: it is missing, in use, damaged, or does not fit together.
+        ConfigError: its role is not in `roles`, or it is for mainnet and `allow_mainnet` is not set.
+        StateError: it is missing, in use, damaged or inconsistent.
     """
     datadir.open()
     config = read_config(datadir)
     if roles and config.role not in roles:
         raise ConfigError(
-            f"{datadir.path}: this is a {config.role}'s data directory, and this command is for a {' or '.join(roles)}"
+            f"{datadir.path}: this is a {config.role}'s data directory, but this command is for a "
+            f"{' or '.join(roles)}",
+            code="wrong-role",
         )
     if config.network == "mainnet" and not config.allow_mainnet:
-        raise ConfigError(f"{datadir.config_file}: mainnet means real money: set `allow_mainnet: true` first")
+        raise ConfigError(
+            f"{datadir.config_file}: mainnet uses real money; set `allow_mainnet: true` first",
+            code="mainnet-not-allowed",
+        )
     with datadir.lock(DEVICE_PATIENCE_S if config.role in NEEDED else 0) as lock:
         part = read_own_part(datadir, config)
         party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
@@ -202,19 +215,22 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
 
 
 def read_own_part(datadir: DataDir, config: Config) -> PublicPart:
-    """The public part in a data directory; StateError when it is damaged or another's."""
+    """Read a data directory's public part. Raise StateError if it is damaged or does not match `config`."""
     path = public_file(datadir)
     try:
         part = read_public_part(read_file(path))
     except RosterError as error:
-        raise StateError(f"{path}: {error}") from None
+        raise StateError(f"{path}: {error}", code="invalid-public-part") from None
     if (part.role, part.name, part.network) != (config.role, config.name, config.network):
-        raise StateError(f"{path}: says role, name or network other than {datadir.config_file}")
+        raise StateError(
+            f"{path}: its role, name or network differs from {datadir.config_file}",
+            code="public-part-mismatch",
+        )
     return part
 
 
 def own_identity_beside(database: Path) -> bytes:
-    """The identity key in the public part beside a database; empty where there is none that can be read."""
+    """Return the identity key in the public part next to a database, or b"" if that file is missing or invalid."""
     path = database.with_name("public.json")
     try:
         return read_public_part(read_file(path)).identity if path.exists() else b""
@@ -223,26 +239,28 @@ def own_identity_beside(database: Path) -> bytes:
 
 
 def policies_in_force(party: Party) -> dict[bytes, PolicyRecord]:
-    """The newest profile on record, by wallet; under 32 zero bytes the one for all wallets."""
-    found: dict[bytes, PolicyRecord] = {}
+    """Return the newest stored policy by wallet id. The policy for all wallets is under 32 zero bytes."""
+    policies: dict[bytes, PolicyRecord] = {}
     for record in party.standing:
         if record.kind in {"policy", "policy-lists"}:
             entry = read(record)
             assert isinstance(entry, PolicyRecord)
-            found[record.wallet_id or NO_ID] = entry
-    return found
+            policies[record.wallet_id or NO_ID] = entry
+    return policies
 
 
 def _find_roster(party: Party) -> None:
-    kept = [record for record in party.standing if record.kind == "roster"]
-    if not kept:
+    roster_records = [record for record in party.standing if record.kind == "roster"]
+    if not roster_records:
         return
     try:
-        entry = read(kept[-1])
+        entry = read(roster_records[-1])
         assert isinstance(entry, RosterRecord)
         party.roster_exact = entry.roster
         party.roster = decode(entry.roster, Roster)
         check_roster(party.roster)
         own_entry(party.roster, party.part)
     except (RosterError, ValueError) as error:
-        raise StateError(f"{party.datadir.database}: the roster on record makes no sense ({error})") from None
+        raise StateError(
+            f"{party.datadir.database}: the stored roster is invalid ({error})", code="invalid-roster"
+        ) from None

@@ -1,4 +1,4 @@
-"""A recovery-only coordinator at work: it listens where the nodes dial, until the rescue is signed or time is over."""
+"""Runs a temporary coordinator for one rescue, until the rescue is signed or times out."""
 
 from __future__ import annotations
 
@@ -23,21 +23,21 @@ from cluster.wallets.wallet import Wallet
 __all__ = ["RescueConnection"]
 
 AFTERWARDS_S = 4.0
-"""How long it stays once the rescue is signed, so that everyone who said yes hears of it."""
+"""How long to keep running after the rescue is signed, so that every approver learns the outcome."""
 
 
 class _NoMemory:
-    """What it would remember, it can ask for again."""
+    """A store that discards records. A rescue coordinator can request everything again."""
 
     def append(self, records: Sequence[Record]) -> None:
         del records
 
 
 class RescueConnection:
-    """One rescue, and the nodes and people who dial in."""
+    """A listening coordinator for one rescue, to which nodes and approvers connect."""
 
     def __init__(self, roster_exact: bytes, roster: Roster, wallet: Wallet, keys: Keys, listen: str) -> None:
-        """Begin to listen; ConfigError or PeerError when that cannot be."""
+        """Start listening at `listen`. Raise ConfigError or PeerError on failure."""
         self.machine = RescueCoordinator(
             roster=roster,
             roster_digest=digest(roster_exact),
@@ -48,9 +48,9 @@ class RescueConnection:
         self._roster = roster
         connecting = (*roster.nodes, *roster.people)
         self._endpoint = CoordinatorEndpoint(
-            listen, keys.transport().secret, {one.transport: one.name for one in connecting}
+            listen, keys.transport().secret, {peer.transport: peer.name for peer in connecting}
         )
-        links = CoordinatorLinks(self._endpoint, {one.identity: one.transport for one in connecting})
+        links = CoordinatorLinks(self._endpoint, {peer.identity: peer.transport for peer in connecting})
         self._driver = Driver(self.machine, _NoMemory(), links)
         self.nodes: dict[bytes, NodeView] = {}
 
@@ -64,21 +64,21 @@ class RescueConnection:
 
     @property
     def where(self) -> str:
-        """Where it listens."""
+        """The address at which this coordinator listens."""
         return self._endpoint.address
 
     def ask(self, psbt: bytes, life_ms: int) -> Subject:
-        """Ask for the rescue; BadRequest when the PSBT makes no sense."""
+        """Request signatures for the rescue PSBT. Raise BadRequest if the PSBT is invalid."""
         subject, step = self.machine.ask(psbt, system_clock(), os.urandom(32), life_ms=life_ms)
         self._driver.do(lambda now, entropy: step)
         return subject
 
     def wait(self, look: Callable[[], None], timeout_s: float) -> bool:
-        """Gather until the rescue has ended, or the time is over; whether it has. `look` is called after each turn."""
+        """Run until the rescue ends or times out, and return True if it ended. `look` is called on every iteration."""
         started = time.monotonic()
 
         def over() -> bool:
-            self._see()
+            self._update_nodes()
             look()
             return self.state != State.OPEN or time.monotonic() - started > timeout_s
 
@@ -90,7 +90,7 @@ class RescueConnection:
         return self.state != State.OPEN
 
     def tell(self, view: SigningView) -> None:
-        """Tell the asker how it ended; the asker verifies what was signed as a client does."""
+        """Copy the outcome into the requester's view, which verifies the signatures as a client does."""
         job, view.state = self.machine.job, self.state
         if job is not None and job.parts:
             view.receive_parts(job.parts)
@@ -99,15 +99,15 @@ class RescueConnection:
 
     @property
     def state(self) -> str:
-        """How it stands: `open`, `cosigning`, `final`, `refused`, `expired` or `closed`."""
+        """The rescue's state: `open`, `cosigning`, `final`, `refused`, `expired` or `closed`."""
         job = self.machine.job
         return State.OPEN if job is None else job.state
 
-    def _see(self) -> None:
+    def _update_nodes(self) -> None:
         job = self.machine.signing.jobs.whole.get(self.machine.request_id)
         if self.machine.request_id == NO_ID or job is None:
             return
         for node in job.nodes:
-            said = job.verdicts.get(node)
+            verdict = job.verdicts.get(node)
             reach = "misbehaved" if node in job.culprits else self.machine.reach(node, system_clock())
-            self.nodes[node] = NodeView(reach, *(said if said is not None else (None, None)))
+            self.nodes[node] = NodeView(reach, *(verdict if verdict is not None else (None, None)))

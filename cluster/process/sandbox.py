@@ -1,6 +1,7 @@
-"""What a process that strangers reach gives up before it listens: to read the secrets that lie beside its own.
+"""Lets a network-facing process give up read access to other secrets on the machine before it listens.
 
-By Linux's Landlock. It knows no `all but this`, so everything is allowed that lies beside the way to what is hidden.
+It uses Linux's Landlock, which has only allow rules. Paths are therefore hidden by allowing the siblings of
+every directory that leads to them.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from pathlib import Path
 __all__ = ["shut_out"]
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
-"""The numbers of the system calls, the same on each architecture."""
+"""Landlock's system call numbers, which are the same on every architecture."""
 
 _READ_FILE = 1 << 2
 _PATH_BENEATH = 1
@@ -28,21 +29,21 @@ class _Beneath(ctypes.Structure):
 
 
 def shut_out(*hidden: Path) -> str:
-    """Read no file below these from now on; why that cannot be, or nothing.
+    """Permanently deny reading files under `hidden`. Return "" on success, or the reason for failure.
 
-    It holds for this thread and all that it begins, so it comes before others are there.
+    The restriction covers only this thread and those it starts, so call this before starting any thread.
     """
-    places = tuple(path.resolve() for path in hidden if path.exists())
+    hidden_paths = tuple(path.resolve() for path in hidden if path.exists())
     libc = ctypes.CDLL(None, use_errno=True)
-    if not places:
+    if not hidden_paths:
         return ""
     if not hasattr(libc, "prctl"):
-        return "only Linux can do this"
+        return "the sandbox needs Linux"
     rules = libc.syscall(_CREATE_RULESET, ctypes.byref(ctypes.c_uint64(_READ_FILE)), ctypes.c_size_t(8), 0)
     if rules < 0:
         return f"this system has no Landlock ({_reason()})"
     try:
-        for path in _beside(Path("/"), places):
+        for path in _allowed_paths(Path("/"), hidden_paths):
             _allow(libc, rules, path)
         if libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or libc.syscall(_RESTRICT_SELF, rules, 0):
             return _reason()
@@ -53,15 +54,18 @@ def shut_out(*hidden: Path) -> str:
     return ""
 
 
-def _beside(directory: Path, hidden: Sequence[Path]) -> Iterator[Path]:
-    """All that is not hidden, in as few pieces as it takes; what a link leads to stands under its own name."""
+def _allowed_paths(directory: Path, hidden: Sequence[Path]) -> Iterator[Path]:
+    """Yield the fewest paths that cover everything not hidden.
+
+    Symlinks are skipped, as rules apply to their targets.
+    """
     with os.scandir(directory) as entries:
         for entry in entries:
             path = Path(entry.path)
             if entry.is_symlink() or path in hidden:
                 continue
-            if any(path in one.parents for one in hidden):
-                yield from _beside(path, hidden)
+            if any(path in hidden_path.parents for hidden_path in hidden):
+                yield from _allowed_paths(path, hidden)
             else:
                 yield path
 
@@ -70,7 +74,7 @@ def _allow(libc: ctypes.CDLL, rules: int, path: Path) -> None:
     try:
         descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
     except FileNotFoundError:
-        return  # it went away meanwhile
+        return  # it was deleted after the directory was listed
     try:
         rule = _Beneath(_READ_FILE, descriptor)
         if libc.syscall(_ADD_RULE, rules, _PATH_BENEATH, ctypes.byref(rule), 0):

@@ -1,4 +1,4 @@
-"""What a running node and a running coordinator have in common: how they begin, answer their owner, and go on."""
+"""Start-up, control socket handling and idle work shared by a running node and a running coordinator."""
 
 from __future__ import annotations
 
@@ -39,15 +39,15 @@ __all__ = [
 ]
 
 ADDRESSES_AT_ONCE = 20
-"""How many addresses are derived between two looks at the connections: about a millisecond's work."""
+"""The number of addresses derived between two polls of the connections, about a millisecond of work."""
 
 GC_THRESHOLD = 20_000
-"""How many more objects there may be before the garbage collector looks at the young ones."""
+"""The number of net allocations that triggers a garbage collection of the youngest generation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """Everything is up: who this is, and where it listens or whom it dials."""
+    """The report that a process has started. `where` has a coordinator's listen addresses or a node's coordinators."""
 
     role: str
     name: str
@@ -57,25 +57,25 @@ class Ready:
 
 
 Serving = Callable[[Ready], None]
-"""Called once, when everything is up."""
+"""Called once, when start-up is complete."""
 
 
 def check_backend() -> None:
-    """Raises ConfigError unless the Bitcoin library runs on its C back end: nothing is signed without."""
+    """Raise ConfigError unless the Bitcoin library uses its C backend, which signing requires."""
     try:
         require_c_backend()
     except BackendMissing as missing:
         raise ConfigError(str(missing)) from None
 
 
-def run_until_stopped(driver: Driver, control: ControlServer, up: Callable[[], None]) -> int:
-    """Say that everything is up, and go on until a signal: its number, or 0; the owner's commands come by `control`."""
-    signal.signal(signal.SIGTERM, driver.on_signal)  # it may come as soon as `up` has spoken
+def run_until_stopped(driver: Driver, control: ControlServer, on_ready: Callable[[], None]) -> int:
+    """Report readiness, then serve peers and the control socket until stopped. Return the signal number, or 0."""
+    signal.signal(signal.SIGTERM, driver.on_signal)  # SIGTERM may arrive as soon as readiness is reported
     with closing(control):
-        up()
-        _settle()
+        on_ready()
+        _tune_gc()
         number = driver.run(control)
-        # Both `assent stop` and `assent run` say it, and the second must not kill a process that is tidying up.
+        # Both `assent stop` and `assent run` send SIGTERM, and the second must not interrupt the shutdown.
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         return number
 
@@ -86,7 +86,7 @@ def answers(
     links: Callable[[], dict[str, object]],
     others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
 ) -> Callable[[Mapping[str, object]], Reply]:
-    """What the control socket calls: the desk answers, and its step goes the way of all steps before the reply."""
+    """Return the control socket's request handler. A command's step is committed and sent before its reply."""
 
     def handle(request: Mapping[str, object]) -> Reply:
         other = others.get(str(request.get("do")))
@@ -103,21 +103,23 @@ def answers(
 
 @contextmanager
 def sensible_records(party: Party) -> Iterator[None]:
-    """While a machine reads its records: what makes no sense there becomes one line that names the database."""
+    """Turn a ValueError raised while a machine replays its records into a StateError that names the database."""
     try:
         yield
     except ValueError as error:
-        raise StateError(f"{party.datadir.database}: a record makes no sense ({error})") from None
+        raise StateError(
+            f"{party.datadir.database}: invalid record ({error})", code="invalid-record"
+        ) from None
 
 
 def set_quota(request_store: HasQuota, party: Party) -> None:
-    """What its owner lets one client have open, if that is said."""
+    """Apply the configured limit on one client's open requests, if there is one."""
     if party.config.open_requests:
         request_store.quota = replace(request_store.quota, open=party.config.open_requests)
 
 
 def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
-    """Where the letters go, if anywhere."""
+    """Open the transcript at `path`, or return one that records nothing if `path` is None."""
     if path is None:
         return NoTranscript()
     file = TranscriptFile(path, me)
@@ -125,14 +127,16 @@ def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
     return file
 
 
-def _settle() -> None:
-    """Let the garbage collector pass over what stays to the end: modules, tables, records read at the start."""
+def _tune_gc() -> None:
+    """Exclude long-lived objects (modules, tables, replayed records) from garbage collection, and collect less
+    often.
+    """
     gc.freeze()
     gc.set_threshold(GC_THRESHOLD)
 
 
 def looking_ahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
-    """Derives addresses a few at a time, so that no request waits until all of them are."""
+    """Return an idle task that derives a few addresses ahead at a time, so that requests need not wait for them."""
 
     def look() -> bool:
         return any(
@@ -146,5 +150,5 @@ def looking_ahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
 
 
 def first_of(*acts: Callable[[], bool]) -> Callable[[], bool]:
-    """Does the first of these that has anything to do."""
+    """Combine idle tasks into one that runs the first task with work to do."""
     return lambda: any(act() for act in acts)

@@ -1,4 +1,4 @@
-"""Puts a running coordinator together from its data directory, and runs it: its composition root."""
+"""Assembles a coordinator from its data directory and runs it."""
 
 from __future__ import annotations
 
@@ -40,31 +40,31 @@ from cluster.transport import (
 )
 from cluster.wallets.backup import backup_of
 
-if TYPE_CHECKING:  # no process loads the machine of another role, or what it may do without
+if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
     from cluster.coordinator.coordinator import Coordinator
 
 __all__ = ["Beside", "PhoneLinks", "serve_coordinator"]
 
 
 LOOK_MS = 1_000
-"""How often is looked whose word is missing."""
+"""The interval between checks for members whose reply is awaited."""
 
 
 class PhoneLinks(Links, Protocol):
-    """The connections of phones (`cluster.gateway`), which this room does not know."""
+    """The phones' connections. `cluster.gateway` implements them, and this package does not import it."""
 
     where: str
 
     def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Give each phone copies of what others said."""
+        """Send each phone copies of the other members' messages."""
 
     def facts(self) -> dict[str, object]:
-        """What `assent status` shows of them."""
+        """Return the gateway's status for `assent status`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Beside:
-    """What a coordinator may have beside its ordinary line: phones, and a bell at those whose word is missing."""
+    """A coordinator's optional services: the phone gateway, and a notifier for members whose reply is awaited."""
 
     phones: PhoneLinks | None
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
@@ -79,21 +79,22 @@ def serve_coordinator(
     transcript: Path | None = None,
     beside: Callable[[], AbstractContextManager[Beside]] | None = None,
 ) -> int:
-    """Run a coordinator until it is told to stop; the number of the signal that did, or 0.
+    """Run a coordinator until it is stopped, and return the signal number, or 0.
 
-    With a `transcript` every letter it hears and says is appended to that file. `beside` opens what it has beside it.
+    If `transcript` is given, every message sent or received is appended to that file. `beside` opens the
+    optional gateway and notifier.
     """
     from cluster.admin.coordinator_handler import CoordinatorHandler
 
     roster = party.need_roster()
     entry = roster.coordinator(party.part.identity)
-    assert entry is not None  # own_entry() found it when the roster was accepted
+    assert entry is not None  # own_entry() checked this when the roster was accepted
     peers = {peer.identity: peer for peer in (*roster.nodes, *roster.clients, *roster.people)}
     with ExitStack() as stack:
         archive = stack.enter_context(closing(Archive(party.store)))
         coordinator = _coordinator(party, keys, archive)
         set_quota(coordinator.signing.jobs, party)
-        the_handler = CoordinatorHandler(coordinator, entry.identity, party.roster_exact)
+        admin = CoordinatorHandler(coordinator, entry.identity, party.roster_exact)
         endpoint = CoordinatorEndpoint(
             party.config.bind or listening_at(entry.endpoint),
             keys.transport().secret,
@@ -104,8 +105,8 @@ def serve_coordinator(
         links: Links = CoordinatorLinks(
             endpoint, {identity: peer.transport for identity, peer in peers.items()}
         )
-        more = None if beside is None else stack.enter_context(beside())
-        gateway = None if more is None else more.phones
+        services = None if beside is None else stack.enter_context(beside())
+        gateway = None if services is None else services.phones
         if gateway is not None:
             links = BothLinks(gateway, links)
         memory = Committing(party.store, on_record)
@@ -114,7 +115,7 @@ def serve_coordinator(
             memory,
             links,
             on_carried=memory.tell,
-            on_turn=(lambda: None) if more is None else _ringing(coordinator, more),
+            on_turn=(lambda: None) if services is None else _notifying(coordinator, services),
             idle=first_of(
                 looking_ahead(coordinator.keygen.wallets),
                 lambda: put_away(archive, coordinator, driver),
@@ -129,16 +130,16 @@ def serve_coordinator(
             return {"traffic": traffic, **({} if gateway is None else {"door": gateway.facts()})}
 
         others = {"evidence": _evidence_of_coordinator(party, coordinator).handle}
-        handler = answers(driver, the_handler, counters, others)
+        handler = answers(driver, admin, counters, others)
         where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
-        up = Ready("coordinator", party.config.name, roster.network, where)
+        started = Ready("coordinator", party.config.name, roster.network, where)
         return run_until_stopped(
-            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(up)
+            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(started)
         )
 
 
-def _ringing(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
-    """Now and then, says whose word is missing, and shows phones what the others said."""
+def _notifying(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
+    """Return a periodic task that notifies awaited members and sends phones the other members' messages."""
     from cluster.coordinator.awaited import awaited, said_by_others
 
     due_ms = 0
@@ -156,7 +157,7 @@ def _ringing(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
 
 
 def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
-    """The machine of a coordinator, over its records."""
+    """Create the coordinator machine and replay its records."""
     from cluster.coordinator.coordinator import Coordinator
 
     with sensible_records(party):
@@ -169,13 +170,13 @@ def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
         )
 
 
-def _stop(what: str) -> None:
-    """A coordinator with an altered chain ends, as it would not have started with it."""
-    raise StateError(what)
+def _stop(reason: str) -> None:
+    """Stop a coordinator whose record log was altered, just as it would refuse to start."""
+    raise StateError(reason)
 
 
 def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceHandler:
-    """What a coordinator can prove, with the wallets that it has."""
+    """Return the handler that exports evidence from the coordinator's records and wallets."""
 
     def held(wallet_id: bytes) -> Held | None:
         wallets = coordinator.keygen.wallets

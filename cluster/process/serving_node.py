@@ -1,4 +1,4 @@
-"""Puts a running node together from its data directory, and runs it: its composition root."""
+"""Assembles a node from its data directory and runs it."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from cluster.transport import (
 from cluster.wallets.backup import backup_of
 from curve import blind
 
-if TYPE_CHECKING:  # no process loads the machine of another role, or what it may do without
+if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
     from cluster.judge.judgement import Judge
     from cluster.judge.policy_judge import PolicyJudge
     from cluster.node.node import Node
@@ -56,11 +56,11 @@ if TYPE_CHECKING:  # no process loads the machine of another role, or what it ma
 __all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
 
 NOBODY: Mapping[bytes, str] = {}
-"""No member of the roster gathers a rescue."""
+"""The default for `rescuers`: no member of the roster is coordinating a rescue."""
 
 
 def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
-    """The judge of a real node: by the profile on record."""
+    """Return the default judge, which applies the stored policy."""
     from cluster.judge.policy_judge import PolicyJudge
 
     return PolicyJudge(roster, me, profile_of_texts, chain)
@@ -79,11 +79,11 @@ def serve_node(
     on_store: Callable[[str], None] = lambda text: None,
     transcript: Path | None = None,
 ) -> int:
-    """Run a node until it is told to stop; the number of the signal that did, or 0.
+    """Run a node until it is stopped, and return the signal number, or 0.
 
-    With a `transcript` every letter it hears and says is appended to that file.
-    `rescuers` are members of the roster (identity keys) who gather a rescue, and where each listens.
-    `judge_of` makes the judge of the node with this identity key; a test may give another.
+    If `transcript` is given, every message sent or received is appended to that file. `rescuers` maps the
+    identity key of each member that coordinates a rescue to its endpoint. `judge_of` creates the node's judge,
+    and tests may replace it.
     """
     from cluster.admin.node_handler import NodeHandler
     from cluster.process.lending import lending, terminals
@@ -97,7 +97,7 @@ def serve_node(
         node = node_of(party, keys, judge, rescuers, anchor, archive)
         set_quota(node.signing.tickets, party)
         sessions = terminals(party, keys)
-        the_handler = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)
+        admin = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)
         endpoints = _connected(party, rescuers, keys, stack)
         links = NodeLinks(endpoints)
         mirror = begin_mirror(party, keys, stack, on_store)
@@ -120,7 +120,7 @@ def serve_node(
             node,
             memory,
             links,
-            on_turn=_looking_around(watch, chain, node, do),
+            on_turn=_polling_watches(watch, chain, node, do),
             on_question=on_question,
             on_notice=on_notice,
             on_carried=memory.tell,
@@ -134,21 +134,21 @@ def serve_node(
             return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
 
         others = {"evidence": _evidence_of_node(party, node).handle, **lending(sessions)}
-        handler = answers(driver, the_handler, connections, others)
+        handler = answers(driver, admin, connections, others)
         where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
-        up = Ready("node", party.config.name, roster.network, where, bool(policies_in_force(party)))
+        started = Ready("node", party.config.name, roster.network, where, bool(policies_in_force(party)))
         return run_until_stopped(
-            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(up)
+            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(started)
         )
 
 
-def _looking_around(
+def _polling_watches(
     watch: CopyWatch,
     chain: ChainWatch | None,
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
 ) -> Callable[[], None]:
-    """At each turn: was this machine copied, and is there anything new on the chain?"""
+    """Return a task for every loop iteration that tells the node about a VM copy or a blockchain update."""
 
     def look() -> None:
         if watch.copied():
@@ -161,12 +161,12 @@ def _looking_around(
 
 
 def _trouble(chain: ChainWatch | None) -> dict[str, object]:
-    """Why the source of the chain cannot be asked, where it cannot."""
+    """Return the `chain_trouble` status field if the chain backend is failing."""
     return {"chain_trouble": chain.trouble} if chain is not None and chain.trouble else {}
 
 
 def anchor_of(party: Party, keys: Keys) -> Anchor | None:
-    """The node's anchor, if its owner named a file for one; ConfigError where that is another file."""
+    """Return the configured anchor, or None. Raise ConfigError if its path holds an unrelated file."""
     if not party.config.anchor:
         return None
     anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
@@ -183,7 +183,7 @@ def node_of(
     archive: Archive,
     vault: Vault | None = None,
 ) -> Node:
-    """The machine of a node, over its records."""
+    """Create the node machine and replay its records."""
     from cluster.node.node import Node
     from cluster.node.vault import Vault
 
@@ -204,19 +204,19 @@ def node_of(
 def _connected(
     party: Party, rescuers: Mapping[bytes, str], keys: Keys, stack: ExitStack
 ) -> dict[bytes, NodeEndpoint]:
-    """A line to each coordinator of the roster and to each rescuer, by its identity key; the stack hangs up on all."""
+    """Connect to every coordinator and rescuer, and return the connections by identity key. `stack` closes them."""
     secret = keys.transport().secret
-    transports = {one.identity: one.transport for one in party.need_roster().reachable}
-    places = {entry.identity: entry.endpoint for entry in party.coordinators} | dict(rescuers)
+    transports = {peer.identity: peer.transport for peer in party.need_roster().reachable}
+    addresses = {entry.identity: entry.endpoint for entry in party.coordinators} | dict(rescuers)
     endpoints = {}
-    for identity, endpoint in places.items():
+    for identity, endpoint in addresses.items():
         endpoints[identity] = NodeEndpoint(endpoint, transports[identity], secret, socks=party.config.socks)
         stack.callback(endpoints[identity].close)
     return endpoints
 
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
-    """What a node can prove, with the wallets that it has."""
+    """Return the handler that exports evidence from the node's records and wallets."""
 
     def held(wallet_id: bytes) -> Held | None:
         wallets = node.keygen.wallets
@@ -231,7 +231,7 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:
-    """The node's own look at the chain, if its owner named a source: nobody else loads what reads it."""
+    """Start watching the chain backend if one is configured. Other nodes never load that code."""
     if not party.config.chain:
         return None
     from cluster.process.chain_watch import begin_watch

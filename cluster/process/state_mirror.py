@@ -1,4 +1,4 @@
-"""A node's state store, put together from what its owner wrote in config.yaml and from the keys of its seed."""
+"""Builds a node's state store and mirror from config.yaml and the node's keys."""
 
 from __future__ import annotations
 
@@ -24,26 +24,26 @@ from curve import SecretScalar
 __all__ = ["START_BOUND_S", "begin_mirror", "marks_of", "open_store", "sealer_of", "where_of", "writer_of"]
 
 START_BOUND_S = 5.0
-"""How long a start waits for the first look at the store."""
+"""How long start-up waits for the first read of the store."""
 
 ANSWER_S = 10.0
-"""How long one answer of a server may take."""
+"""The timeout for one request to a VSS server."""
 
 MAX_TOKEN_BYTES = 16 * 1024
 
 
 def sealer_of(place: StorePlace, keys: Keys) -> Sealer:
-    """What seals for this store; where the owner named no keyspace, it is the seed's own."""
+    """Return the sealer for a store. Without a configured store id, the id is derived from the seed."""
     return Sealer.of(keys, place.store_id or default_store_id(keys))
 
 
 def where_of(place: StorePlace) -> str:
-    """Where the store is, for people."""
+    """Return the store's path or URL, for display."""
     return str(place.path) if isinstance(place, DirectoryLocation) else place.url
 
 
 def open_store(place: StorePlace, keys: Keys) -> StateStore:
-    """A line to the store; ConfigError where what is needed for it is not installed or not there."""
+    """Open the configured store. Raise ConfigError if a package or file that it needs is missing."""
     store_id = sealer_of(place, keys).store_id
     if isinstance(place, DirectoryLocation):
         return DirectoryStore(place.path, store_id)
@@ -51,26 +51,27 @@ def open_store(place: StorePlace, keys: Keys) -> StateStore:
         from cluster.state_store.vss import VssStore, bearer_login, signature_login
     except ImportError:
         raise ConfigError(
-            "`kind: vss` needs the package protobuf, which is not installed: install assent[vss]"
+            "`kind: vss` needs the package protobuf, which is not installed; install assent[vss]",
+            code="missing-dependency",
         ) from None
     from cluster.state_store.http_connection import HttpConnection
 
-    line = HttpConnection(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
+    connection = HttpConnection(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
     if place.token_file is not None:
         token = _token_of(place.token_file)
         token()
-        return VssStore(line, store_id, bearer_login(token))
+        return VssStore(connection, store_id, bearer_login(token))
     secret = SecretScalar.from_bytes_reduced(keys.state_store_key("login"))
-    return VssStore(line, store_id, signature_login(secret, lambda: int(time.time())))
+    return VssStore(connection, store_id, signature_login(secret, lambda: int(time.time())))
 
 
 def marks_of(party: Party, place: StorePlace, keys: Keys) -> MarkFile:
-    """Where it is noted how far this store has confirmed."""
+    """Return the file that stores the position that this store last confirmed."""
     return MarkFile(party.datadir.path, sealer_of(place, keys).owner_tag)
 
 
 def writer_of(party: Party, place: StorePlace, keys: Keys) -> Writer:
-    """What writes into the store for this node."""
+    """Return the writer that builds this node's writes to the store."""
     roster = party.need_roster()
     return Writer(sealer_of(place, keys), roster.cluster_id, roster.epoch, os.urandom)
 
@@ -78,15 +79,15 @@ def writer_of(party: Party, place: StorePlace, keys: Keys) -> Writer:
 def begin_mirror(
     party: Party, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
 ) -> Mirror | NoMirror:
-    """The node's mirror, begun; StateError for whatever is wrong between its disk and its store.
+    """Start mirroring to the configured state store. `stack` stops the mirror.
 
-    The stack ends it.
+    Raise StateError if the store is inconsistent with the local record log.
     """
     place = party.config.state_store
     if place is None:
         return NoMirror()
     if isinstance(place, VssLocation):
-        # What is missing on this machine is found now, and not by the thread.
+        # Report a missing package or file now, rather than later from the thread.
         open_store(place, keys).close()
     mirror = Mirror(
         lambda: open_store(place, keys),
@@ -102,12 +103,15 @@ def begin_mirror(
 
 
 def _token_of(path: Path) -> Callable[[], str]:
-    """Reads the token anew each time: its issuer replaces the file before it expires."""
+    """Return a function that rereads the token file on each call, since its issuer replaces it before it expires."""
 
     def token() -> str:
         text = unwrapped(read_private(path, max_bytes=MAX_TOKEN_BYTES)).decode("ascii", "replace").strip()
         if not text or not text.isascii() or not text.isprintable() or " " in text:
-            raise ConfigError(f"{path}: this is no token: one line of ASCII without spaces")
+            raise ConfigError(
+                f"{path}: invalid token; the file must hold one line of ASCII without spaces",
+                code="invalid-token-file",
+            )
         return text
 
     return token

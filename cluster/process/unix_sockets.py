@@ -1,4 +1,4 @@
-"""Unix sockets as each system has them: long paths, stale files, and who is at the other end."""
+"""Portable Unix socket helpers for long paths, stale socket files and peer credentials."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from cluster.errors import ConfigError, StateError
 
 
 def clear_stale(path: Path) -> None:
-    """Remove a socket that nobody listens at; StateError if somebody does, or if it is not a socket."""
+    """Remove a stale socket file. Raise StateError if a process is listening on it or it is not a socket."""
     try:
         mode = path.lstat().st_mode
     except FileNotFoundError:
         return
     if not stat.S_ISSOCK(mode):
-        raise StateError(f"{path}: this is not a socket; move it away")
+        raise StateError(f"{path}: not a socket; move it away", code="not-a-socket")
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.settimeout(1)
         try:
@@ -29,14 +29,14 @@ def clear_stale(path: Path) -> None:
             path.unlink(missing_ok=True)
             return
         except OSError:
-            pass  # a full queue, or a slow answer: somebody lives there
-    raise StateError(f"{path}: another Assent process is already running here")
+            pass  # a full backlog or a timeout means that a process is listening
+    raise StateError(f"{path}: another Assent process is already running here", code="datadir-in-use")
 
 
 def listen(path: Path, queue: int) -> socket.socket:
-    """A socket that only this user may call; StateError when there can be none."""
+    """Return a non-blocking listening socket that only this user can connect to. Raise StateError on failure."""
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    before = os.umask(0o177)
+    previous_umask = os.umask(0o177)
     try:
         at_path(path, listener.bind)
         path.chmod(0o600)
@@ -44,14 +44,16 @@ def listen(path: Path, queue: int) -> socket.socket:
         listener.setblocking(False)
     except OSError as error:
         listener.close()
-        raise StateError(f"{path}: cannot listen here ({(error.strerror or str(error)).lower()})") from None
+        raise StateError(
+            f"{path}: cannot listen here ({(error.strerror or str(error)).lower()})", code="cannot-listen"
+        ) from None
     finally:
-        os.umask(before)
+        os.umask(previous_umask)
     return listener
 
 
 def at_path(path: Path, act: Callable[[str], None]) -> None:
-    """Bind or connect to a path of any length: the system allows about 100 characters, a directory handle helps."""
+    """Call `act` (bind or connect) on a path. On Linux, a path over about 100 bytes goes through /proc/self/fd."""
     try:
         act(str(path))
         return
@@ -70,7 +72,7 @@ _LOCAL_PEERCRED = 1  # SOL_LOCAL is 0; the number is the same on macOS and the B
 
 
 def uid_of(connection: socket.socket) -> int:
-    """The user at the other end, as the system says; -1 if it does not say."""
+    """Return the user id of the peer process, or -1 if the system does not report it."""
     try:
         if sys.platform == "linux":
             return int(
@@ -82,8 +84,11 @@ def uid_of(connection: socket.socket) -> int:
 
 
 def check_peer_known() -> None:
-    """ConfigError on a system that does not say who calls."""
+    """Raise ConfigError if the system does not report the user id of a Unix socket's peer."""
     left, right = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
     with left, right:
         if uid_of(left) != os.geteuid():
-            raise ConfigError("this system does not say which user calls; refusing to open a control socket")
+            raise ConfigError(
+                "this system does not report which user connects to a socket; refusing to open a control socket",
+                code="no-peer-credentials",
+            )

@@ -1,1 +1,1 @@
-"""Who exists: nodes, coordinators, clients and people, in one signed list."""
+"""The roster: the list of a cluster's nodes, coordinators, clients and approvers, with their public keys."""

@@ -1,7 +1,7 @@
-"""The roster as a file for people: JSON with names and hex, standing for exact bytes.
+"""The roster file: a readable JSON form of the roster's canonical bytes.
 
-The words that people compare come from the exact bytes (MessagePack) that the file stands for, so its spaces and
-line ends do not matter, and everything else does.
+The fingerprint is computed from the canonical bytes (MessagePack), so it ignores the file's whitespace and
+covers everything else.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from cluster.roster.roster import (
 __all__ = ["FORMAT", "read_roster_file", "write_roster_file"]
 
 FORMAT = "assent-roster"
-"""What the file calls itself."""
+"""The value of the file's `format` field."""
 
 Hex = Annotated[str, Meta(max_length=130)]
 
@@ -76,7 +76,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def write_roster_file(roster: Roster) -> bytes:
-    """The file that stands for a roster."""
+    """Serialize a roster as a JSON file."""
     file = _File(
         format=FORMAT,
         version=roster.version,
@@ -104,21 +104,21 @@ def write_roster_file(roster: Roster) -> bytes:
 
 
 def read_roster_file(data: bytes) -> Roster:
-    """The roster that a file stands for, checked; RosterError says what is wrong with any other."""
+    """Parse and validate a roster file. Raise RosterError if it is invalid."""
     try:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise RosterError(f"this is not a roster ({error})") from None
+        raise RosterError(f"not a roster file ({error})") from None
     if (file.format, file.version) != (FORMAT, ROSTER_VERSION):
         raise RosterError(
-            f"its format is {file.format} {file.version}; this program reads {FORMAT} {ROSTER_VERSION}"
+            f"unsupported format {file.format} {file.version}; this program reads {FORMAT} {ROSTER_VERSION}"
         )
     try:
         roster = decode(encode(_roster(file)), Roster)
     except RosterError:
         raise
     except ValueError as error:
-        raise RosterError(f"this roster makes no sense ({error})") from None
+        raise RosterError(f"invalid roster ({error})") from None
     check_roster(roster)
     return roster
 

@@ -1,7 +1,8 @@
-"""The public part of one party: what it hands to the roster's builder, signed by its own identity key.
+"""A party's public part: the name and public keys that it contributes to the roster, signed by its identity
+key.
 
-The signature proves nothing about who the party is (people compare the roster's words for that); it shows that
-no character was lost or changed on the way.
+The signature only detects corruption in transit. It does not prove who the party is: owners compare the
+roster's fingerprint for that.
 """
 
 from __future__ import annotations
@@ -43,10 +44,10 @@ __all__ = [
 ]
 
 FORMAT = "assent-public"
-"""What the file calls itself."""
+"""The value of the file's `format` field."""
 
 HOST_KEYS = LISTED_KEYS
-"""How many host keys and signing keys a node names: one of each for a wallet."""
+"""The number of host keys, and of signing keys, that a node lists. Each wallet uses one of each."""
 
 _DOMAIN = b"assent/public-part/v1\x00"
 
@@ -56,7 +57,7 @@ E = TypeVar("E", bound=Entry)
 
 
 class PublicPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Everything others need to know of one party; what does not apply to its role is empty."""
+    """The public data of one party. Fields that do not apply to its role are empty."""
 
     version: int
     network: Name
@@ -72,7 +73,7 @@ class PublicPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The same as people see it: hex in JSON."""
+    """The JSON form of a public part, with keys in hex."""
 
     format: str
     version: int
@@ -90,7 +91,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
 
 
 def write_public_part(part: PublicPart, identity: Identity) -> bytes:
-    """The file (JSON) that stands for a public part, signed by its own identity key."""
+    """Serialize a public part as a JSON file, signed with the party's identity key."""
     file = _File(
         format=FORMAT,
         version=part.version,
@@ -110,14 +111,14 @@ def write_public_part(part: PublicPart, identity: Identity) -> bytes:
 
 
 def read_public_part(data: bytes) -> PublicPart:
-    """Read the file of a public part; RosterError when it is damaged, altered or of another version."""
+    """Parse and verify a public part file. Raise RosterError if it is corrupt, altered or of another version."""
     try:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise RosterError(f"this is not a public part ({error})") from None
+        raise RosterError(f"not a public part file ({error})") from None
     if (file.format, file.version) != (FORMAT, ROSTER_VERSION):
         raise RosterError(
-            f"its format is {file.format} {file.version}; this program reads {FORMAT} {ROSTER_VERSION}"
+            f"unsupported format {file.format} {file.version}; this program reads {FORMAT} {ROSTER_VERSION}"
         )
     try:
         part = PublicPart(
@@ -137,18 +138,20 @@ def read_public_part(data: bytes) -> PublicPart:
         entry_of(part)
         VerifyKey(part.identity).verify(_DOMAIN + encode(part), bytes.fromhex(file.signature))
     except BadSignatureError:
-        raise RosterError("its signature does not fit: it was altered, or badly copied") from None
+        raise RosterError(
+            "invalid signature: the public part was altered or copied incorrectly; copy it again"
+        ) from None
     except ValueError as error:
-        raise RosterError(f"this public part makes no sense ({error})") from None
+        raise RosterError(f"invalid public part ({error})") from None
     return part
 
 
 def entry_of(part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
-    """What a roster says of a party; ValueError when its public part makes no sense for its role."""
+    """Return the roster entry for a public part. Raise ValueError if the part is invalid for its role."""
     match part.role:
         case "node":
             if len(part.roles) != 1:
-                raise RosterError("a node has one role in the quorum")
+                raise RosterError("a node must have exactly one quorum role")
             return _checked(
                 NodeEntry(
                     part.name,
@@ -171,10 +174,12 @@ def entry_of(part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | P
 
 
 def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) -> Roster:
-    """The roster of these parties, each kind in order of name; RosterError when it makes no sense."""
+    """Build the roster of these parties, sorted by name within each role. Raise RosterError if it is invalid."""
     networks = sorted({part.network for part in parts})
     if len(networks) != 1:
-        raise RosterError(f"these public parts are for {len(networks)} networks: {', '.join(networks)}")
+        raise RosterError(
+            f"the public parts must be for one network, but are for {len(networks)} networks: {', '.join(networks)}"
+        )
     entries = [entry_of(part) for part in sorted(parts, key=lambda part: part.name)]
     roster = Roster(
         version=ROSTER_VERSION,
@@ -192,21 +197,25 @@ def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) 
     try:
         return decode(encode(roster), Roster)
     except ValueError as error:
-        raise RosterError(f"the roster is out of bounds ({error})") from None
+        raise RosterError(f"the roster exceeds a limit ({error})") from None
 
 
 def own_entry(roster: Roster, part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
-    """What a roster says of the party with this public part; RosterError unless it says exactly that."""
+    """Return the roster's entry for a party. Raise RosterError unless it matches the public part exactly."""
     if roster.network != part.network:
-        raise RosterError(f"the roster is for {roster.network}, and this data directory for {part.network}")
+        raise RosterError(
+            f"the roster is for {roster.network}, but this data directory is for {part.network}"
+        )
     entry = entry_of(part)
     if entry in roster.everyone:
         return entry
     if any(other.identity == part.identity for other in roster.everyone):
-        raise RosterError(f"the roster says other things of {part.name} than its own public part")
-    raise RosterError(f"{part.name} is not in the roster: its identity key does not stand there")
+        raise RosterError(
+            f"the roster's entry for {part.name} differs from its public part; rebuild the roster"
+        )
+    raise RosterError(f"{part.name} is not in the roster: no entry has its identity key")
 
 
 def _checked(entry: E, kind: type[E]) -> E:
-    """Sizes and patterns are checked where bytes are decoded, so make the round."""
+    """Validate an entry by encoding and decoding it, since only the decoder checks sizes and patterns."""
     return decode(encode(entry), kind)

@@ -1,7 +1,7 @@
-"""Who exists: the roster, and the words by which people compare it and the wallets' charters.
+"""The roster, and the twelve-word fingerprints by which people compare rosters and charters.
 
-Both are exact bytes (MessagePack, positional, canonical). A liar who builds two of them needs only a collision
-of what people compare, so the words come from 128 bits of a slow hash over the bytes themselves.
+Rosters and charters are canonical, positional MessagePack. An attacker who builds two versions needs only a
+fingerprint collision, so the fingerprint is 128 bits of a slow hash over the canonical bytes.
 """
 
 from __future__ import annotations
@@ -20,45 +20,45 @@ from cluster.messages.types import LISTED_KEYS
 from curve import Point, lone_child, tagged_hash
 
 ROSTER_VERSION = 1
-"""The version of both formats below."""
+"""The format version of the roster and of public parts."""
 
 WORDS_MEMORY_BYTES = 256 * 1024 * 1024
-"""Argon2id memory for match words; the time cost is 3."""
+"""The Argon2id memory cost of a fingerprint. The time cost is 3."""
 
 MAX_ROLES = 8
-"""The most roles a person may hold."""
+"""The maximum number of roles of one approver."""
 
 MAX_WALLET_INDEX = 1_000
-"""No wallet of a cluster has a higher index."""
+"""The highest wallet index in a cluster."""
 
 NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,30}")
-"""What a node, a person or a wallet may be called."""
+"""The pattern for the name of a party or a wallet."""
 
 Name = Annotated[str, Meta(min_length=1, max_length=31, pattern=r"^[a-z0-9][a-z0-9-]{0,30}\Z")]
 
 NameOrNone = Annotated[str, Meta(max_length=31, pattern=r"^([a-z0-9][a-z0-9-]{0,30})?\Z")]
-"""A name, or "" for nobody's."""
+"""A name, or "" for none."""
 
 
 class RosterError(ValueError):
-    """A roster or charter that makes no sense; the text says what is wrong with it."""
+    """A roster or charter is invalid."""
 
 
 class Entry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Somebody: a name, and the Ed25519 identity key (32 bytes) that signs its letters."""
+    """A party in the roster: its name and the 32-byte Ed25519 identity key that signs its messages."""
 
     name: Name
     identity: Bytes32
 
 
 class Reachable(Entry, frozen=True):
-    """A party that speaks over the wire: the CURVE transport key (32 bytes)."""
+    """A party that connects over the network, with its 32-byte CURVE transport key."""
 
     transport: Bytes32
 
 
 class NodeEntry(Reachable, frozen=True):
-    """A node: its ChillDKG host keys and MuSig2 signing keys (33 bytes) by wallet index, and its role."""
+    """A node, with its role and its ChillDKG host keys and MuSig2 signing keys (33 bytes each) by wallet index."""
 
     host_pubkeys: Annotated[tuple[Bytes33, ...], Meta(min_length=1, max_length=16)]
     signing_pubkeys: Annotated[tuple[Bytes33, ...], Meta(min_length=1, max_length=16)]
@@ -66,36 +66,37 @@ class NodeEntry(Reachable, frozen=True):
 
 
 @lru_cache(maxsize=4096)
-def _further(last: bytes, index: int) -> bytes:
+def _derived_key(last: bytes, index: int) -> bytes:
     return lone_child(Point.from_bytes(last), index)[1].to_bytes()
 
 
 def wallet_keys(node: NodeEntry, index: int) -> tuple[bytes, bytes]:
-    """A node's host key and signing key for the wallet of this index; ValueError where it has none."""
+    """Return a node's public host key and signing key for a wallet index. Raise ValueError if it has none."""
     if 0 <= index < len(node.host_pubkeys):
         return node.host_pubkeys[index], node.signing_pubkeys[index]
     if len(node.host_pubkeys) < LISTED_KEYS or not 0 <= index <= MAX_WALLET_INDEX:
-        raise ValueError(f"{node.name} has no host key for a wallet of index {index}")
-    return _further(node.host_pubkeys[-1], index), _further(node.signing_pubkeys[-1], index)
+        raise ValueError(f"{node.name} has no host key for wallet index {index}")
+    return _derived_key(node.host_pubkeys[-1], index), _derived_key(node.signing_pubkeys[-1], index)
 
 
 class CoordinatorEntry(Reachable, frozen=True):
-    """A coordinator: the one address it listens on."""
+    """A coordinator and the endpoint at which it is reached."""
 
     endpoint: Annotated[str, Meta(max_length=255, pattern=r"^tcp://[][0-9A-Za-z.:-]+:[0-9]{1,5}\Z")]
 
 
 class ClientEntry(Reachable, frozen=True):
-    """A device that may ask for signatures and propose wallets, and whose it is: a person's, or nobody's ("").
+    """A device that may request signatures and propose wallets.
 
-    What a person's own device asks for, that person never approves.
+    `person` names the approver who owns the device, or is "". An approver can never approve a request from
+    their own device.
     """
 
     person: NameOrNone = ""
 
 
 class PersonEntry(Reachable, frozen=True):
-    """A person whose signed yes or no counts, given on a device of their own, and the roles they hold."""
+    """An approver, who signs approvals and rejections on their own device, and the roles they hold."""
 
     roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)]
 
@@ -103,7 +104,7 @@ class PersonEntry(Reachable, frozen=True):
 E = TypeVar("E", bound=Entry)
 
 
-def _among(entries: tuple[E, ...], identity: bytes) -> E | None:
+def _find_entry(entries: tuple[E, ...], identity: bytes) -> E | None:
     for entry in entries:
         if entry.identity == identity:
             return entry
@@ -111,7 +112,7 @@ def _among(entries: tuple[E, ...], identity: bytes) -> E | None:
 
 
 class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Who exists in one cluster, at one epoch."""
+    """The members of one cluster in one epoch."""
 
     version: Count
     network: Name
@@ -123,44 +124,44 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     people: Annotated[tuple[PersonEntry, ...], Meta(max_length=64)]
 
     def name_of(self, identity: bytes) -> str:
-        """The name that stands for an identity key; a short hex form for a stranger."""
-        entry = _among(self.everyone, identity)
-        return f"stranger {identity.hex()[:8]}" if entry is None else entry.name
+        """Return the name of an identity key's holder, or a short hex label if the key is not in the roster."""
+        entry = _find_entry(self.everyone, identity)
+        return f"unknown peer {identity.hex()[:8]}" if entry is None else entry.name
 
     @property
     def everyone(self) -> tuple[Entry, ...]:
-        """All of them, in order."""
+        """All entries: nodes, coordinators, clients, then approvers."""
         return (*self.nodes, *self.coordinators, *self.clients, *self.people)
 
     @property
     def reachable(self) -> tuple[Reachable, ...]:
-        """All who speak over the wire."""
+        """All entries that have a transport key."""
         return (*self.nodes, *self.coordinators, *self.clients, *self.people)
 
     def node(self, identity: bytes) -> NodeEntry | None:
-        """The node with this identity key, if there is one."""
-        return _among(self.nodes, identity)
+        """Return the node with this identity key, or None."""
+        return _find_entry(self.nodes, identity)
 
     def client(self, identity: bytes) -> ClientEntry | None:
-        """The client with this identity key, if there is one."""
-        return _among(self.clients, identity)
+        """Return the client with this identity key, or None."""
+        return _find_entry(self.clients, identity)
 
     def person(self, identity: bytes) -> PersonEntry | None:
-        """The person with this identity key, if there is one."""
-        return _among(self.people, identity)
+        """Return the approver with this identity key, or None."""
+        return _find_entry(self.people, identity)
 
     def person_of(self, client: bytes) -> PersonEntry | None:
-        """The person whose device a client (identity key) is; None for nobody's."""
+        """Return the approver who owns the client with this identity key, or None."""
         entry = self.client(client)
-        whose = entry.person if entry is not None else ""
-        return next((person for person in self.people if person.name == whose), None)
+        owner_name = entry.person if entry is not None else ""
+        return next((person for person in self.people if person.name == owner_name), None)
 
     def coordinator(self, identity: bytes) -> CoordinatorEntry | None:
-        """The coordinator with this identity key, if there is one."""
-        return _among(self.coordinators, identity)
+        """Return the coordinator with this identity key, or None."""
+        return _find_entry(self.coordinators, identity)
 
     def role_of(self, identity: bytes) -> str:
-        """`node`, `coordinator`, `client`, `person`, or `` for a stranger: whose letters it may send."""
+        """Return the role of an identity key: `node`, `coordinator`, `client`, `person`, or "" if it is unknown."""
         if self.node(identity):
             return "node"
         if self.coordinator(identity):
@@ -171,23 +172,25 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 def check_roster(roster: Roster) -> None:
-    """Raises RosterError unless the version is ours, no name or key stands twice, and all of it fits together."""
+    """Raise RosterError unless the version is supported, names and keys are unique, and all entries are consistent."""
     if roster.version != ROSTER_VERSION:
-        raise RosterError(f"roster version {roster.version}; this program reads version {ROSTER_VERSION}")
+        raise RosterError(
+            f"unsupported roster version {roster.version}; this program reads version {ROSTER_VERSION}"
+        )
     distinct("name", (entry.name for entry in roster.everyone))
     distinct("identity key", (entry.identity for entry in roster.everyone))
     distinct("transport key", (entry.transport for entry in roster.reachable))
     distinct("host key or signing key", (key for node in roster.nodes for key in _keys(node)))
     for node in roster.nodes:
         if len(node.host_pubkeys) != len(node.signing_pubkeys):
-            raise RosterError(f"{node.name} has not as many signing keys as host keys")
+            raise RosterError(f"{node.name} must have the same number of signing keys and host keys")
         for key in _keys(node):
             _check_point(node, key)
     people = {person.name for person in roster.people}
     for client in roster.clients:
         if client.person and client.person not in people:
             raise RosterError(
-                f"client {client.name} is {client.person}'s, and nobody of that name is a person here"
+                f"client {client.name} belongs to {client.person}, but the roster has no approver of that name"
             )
     for person in roster.people:
         distinct(f"role of {person.name}", person.roles)
@@ -198,33 +201,33 @@ def _keys(node: NodeEntry) -> tuple[bytes, ...]:
 
 
 def _check_point(node: NodeEntry, key: bytes) -> None:
-    """Found now, not when a wallet is made and every owner has already said yes."""
+    """Reject an invalid public key now, rather than in key generation after every owner has approved."""
     try:
         Point.from_bytes(key)
     except ValueError:
-        raise RosterError(f"a host key or signing key of {node.name} is no public key") from None
+        raise RosterError(f"a host key or signing key of {node.name} is not a valid public key") from None
 
 
 def distinct(what: str, values: Iterable[object]) -> None:
-    """Raises RosterError, naming what stands twice."""
+    """Raise RosterError if `values` contains a duplicate. `what` names the kind of value in the message."""
     seen = set()
     for value in values:
         if value in seen:
             shown = value.hex() if isinstance(value, bytes) else value
-            raise RosterError(f"the {what} {shown} stands twice")
+            raise RosterError(f"duplicate {what} {shown}")
         seen.add(value)
 
 
 def digest(exact: bytes) -> bytes:
-    """The 32-byte fingerprint by which letters name a roster or charter; people compare `match_words`."""
+    """Return the 32-byte hash that identifies a roster or charter in messages. People compare `match_words` instead."""
     return tagged_hash("assent/roster", exact)
 
 
 def match_words(purpose: str, exact: bytes) -> tuple[str, ...]:
-    """Twelve BIP 39 words for exact bytes: Argon2id (256 MiB, t=3), 128 bits; takes about a second.
+    """Return the fingerprint: twelve BIP 39 words from 128 bits of Argon2id (256 MiB, t=3). Takes about a second.
 
     Args:
-        purpose: what the bytes are (`roster`, `charter`, `wallet`), so that one kind's words fit no other.
+        purpose: `roster`, `charter` or `wallet`, for domain separation.
         exact: the canonical bytes.
     """
     salt = tagged_hash("assent/match-words", purpose.encode())[:16]

@@ -1,1 +1,1 @@
-"""The files that a person writes: strict YAML, typed settings, time zones."""
+"""Reads the files that people write: strict YAML, policy profiles, payee lists and time zone names."""

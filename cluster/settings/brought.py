@@ -1,7 +1,7 @@
-"""The one door for every file that a person brings, however it was saved: from a path, or standard input.
+"""Reads every file that a user supplies, from a path or from standard input.
 
-Editors, shells, chats and mail programs wrap a text: into a byte order mark, UTF-16, quotes, a fence of backticks, or
-`> ` before every line. The text that comes out is what was wrapped, its line ends included.
+Editors, shells, chat and mail programs wrap text in byte order marks, UTF-16, quotes, backtick fences or `> `
+prefixes. These wrappers are removed. The text itself, including its line endings, is preserved.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from cluster.errors import StateError
 __all__ = ["STANDARD_INPUT", "read_brought", "unwrapped"]
 
 STANDARD_INPUT = Path("-")
-"""The path that stands for it."""
+"""The path that means standard input."""
 
 _UTF_16 = ((re.compile(rb"\xff\xfe|[^\0]\0"), "utf-16-le"), (re.compile(rb"\xfe\xff|\0[^\0]"), "utf-16-be"))
-"""How such a text begins, with its mark or without: none that a person brings has a NUL."""
+"""Patterns that detect UTF-16 with or without a byte order mark. User-supplied text never contains a NUL."""
 _QUOTES = ('""', "''", "“”", "‘’")
 _NOT_QUOTED = re.compile(r"^[ \t]*[^>\s]", re.MULTILINE)
 _QUOTED = re.compile(r"^[ \t]*> ?", re.MULTILINE)
@@ -28,25 +28,29 @@ _FENCED = re.compile(r"\s*```[^\n`]*\n((?:(?!```).)*)```\s*", re.DOTALL)
 
 
 def read_brought(path: Path, *, max_bytes: int) -> bytes:
-    """What a person brings: a text unwrapped and in UTF-8, all else byte for byte.
+    """Read a user-supplied file. Text is unwrapped and returned as UTF-8, and binary data is returned unchanged.
 
     Raises:
-        StateError: it is missing, no file, larger, or cannot be read.
+        StateError: the file is missing, unreadable, not a regular file, or larger than `max_bytes`.
     """
     try:
         data = _standard_input(max_bytes + 1) if path == STANDARD_INPUT else _file(path, max_bytes + 1)
     except (OSError, ValueError) as fault:
         if isinstance(fault, FileNotFoundError):
-            raise StateError(f"{path}: there is no such file; check the path") from None
+            raise StateError(f"{path}: no such file; check the path", code="file-not-found") from None
         reason = fault.strerror if isinstance(fault, OSError) and fault.strerror else "bad path"
-        raise StateError(f"{path}: cannot be read ({reason}); check the path and its permissions") from None
+        raise StateError(
+            f"{path}: cannot be read ({reason}); check the path and its permissions", code="file-unreadable"
+        ) from None
     if len(data) > max_bytes:
-        raise StateError(f"{path}: is larger than {max_bytes // 1024} KiB; is it the right file?")
+        raise StateError(
+            f"{path}: is larger than {max_bytes // 1024} KiB; is it the right file?", code="file-too-large"
+        )
     return unwrapped(data)
 
 
 def unwrapped(data: bytes) -> bytes:
-    """A text as UTF-8 and without what other programs wrap it into; bytes that are not text as they are."""
+    """Return text as UTF-8 without the wrappers that other programs add. Return non-text bytes unchanged."""
     encoding = next((name for beginning, name in _UTF_16 if beginning.match(data)), "utf-8")
     try:
         text = data.decode(encoding).replace("\ufeff", "")
@@ -63,9 +67,11 @@ def unwrapped(data: bytes) -> bytes:
 
 
 def _file(path: Path, size: int) -> bytes:
-    # Asked first: opening a pipe would wait for its other end.
+    # Check the type before opening, because opening a FIFO would block until it has a writer.
     if not stat.S_ISREG(path.stat().st_mode):
-        raise StateError(f"{path}: is not a file; give the path of a file, or `-` for standard input")
+        raise StateError(
+            f"{path}: is not a file; give the path of a file, or `-` for standard input", code="not-a-file"
+        )
     with path.open("rb") as file:
         return file.read(size)
 
@@ -73,7 +79,7 @@ def _file(path: Path, size: int) -> bytes:
 def _standard_input(size: int) -> bytes:
     with open(0, "rb", closefd=False) as file:
         data = file.read(size)
-    # What is asked after this is asked at the terminal, where there is one.
+    # Standard input is used up, so reattach it to the terminal, if any, for later prompts.
     with suppress(OSError):
         terminal = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY | os.O_CLOEXEC)
         os.dup2(terminal, 0)

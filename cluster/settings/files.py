@@ -1,4 +1,4 @@
-"""The policy files that a person writes: from their text to a typed profile."""
+"""Parses policy files into typed profiles."""
 
 from __future__ import annotations
 
@@ -35,34 +35,35 @@ __all__ = [
 
 
 def load_profile(path: Path) -> Profile:
-    """The policy profile in a file; SettingsError naming file, line and path when it does not load."""
+    """Load the policy profile in a file. Raise SettingsError, with file, line and key path, if it is invalid."""
     return profile_of_text(read_settings_text(path), str(path))
 
 
 READERS = Readers(read_payee, zone_of, descriptor_scripts)
-"""What a profile's texts mean here: addresses, time zones, descriptors."""
+"""The parsers for the addresses, time zones and descriptors in a profile."""
 
 
 def profile_of_text(
     text: str, file: str = "profile", base: str = "", payees: PayeeLists = NO_PAYEES
 ) -> Profile:
-    """The policy profile a text describes; SettingsError (a ValueError) when it does not load.
+    """Parse a policy profile. Raise SettingsError (a ValueError) if it is invalid.
 
-    `base` is the text of the profile that it extends; empty where it extends none. `payees` are the lists in files that
-    are here: with one missing it can be read and compared, and not judged by (`Profile.missing_payees`).
+    `base` is the text of the profile that this one extends, or "". `payees` holds the available payee list
+    files. A profile with a missing list can be read and compared, but cannot judge requests (see
+    `Profile.missing_payees`).
     """
-    below = profile_of_text(base, f"{file} (base)", payees=payees) if base else None
+    base_profile = profile_of_text(base, f"{file} (base)", payees=payees) if base else None
     known = dict(payees)
 
     def listed(digest: bytes) -> frozenset[bytes]:
         return unpacked(known[digest]) if digest in known else frozenset({missing_list(digest)})
 
     try:
-        return read_profile(parse_settings(text, file), replace(READERS, payees=listed), below)
+        return read_profile(parse_settings(text, file), replace(READERS, payees=listed), base_profile)
     except ProfileError as wrong:
         raise SettingsError(file, wrong.line, wrong.path, wrong.text) from None
 
 
 def profile_of_texts(text: str, base: str, payees: PayeeLists = NO_PAYEES) -> Profile:
-    """The policy profile of a text and of the one that it extends (empty: none), as a record or a letter holds them."""
+    """Parse a profile and its base profile ("" for none) as they appear in a record or message."""
     return profile_of_text(text, base=base, payees=payees)

@@ -1,7 +1,8 @@
-"""Lists of payees in files of their own, which a profile names: `file:employees.csv`.
+"""Payee lists in separate files, which a profile references as `file:employees.csv`.
 
-One address a line, or a CSV file with a header that has `address`. What a command sends on is the text with the digest
-of each list, `file:employees.csv#DIGEST`, and the lists beside it: so the profile says exactly whom it means.
+A file has one address per line, or is a CSV file with an `address` column. Commands pin each reference to the
+list's digest (`file:employees.csv#DIGEST`) and send the lists with the profile, so the profile identifies its
+payees exactly.
 """
 
 from __future__ import annotations
@@ -23,54 +24,58 @@ from taproot import Network, read_payee
 __all__ = ["read_payees", "with_payee_lists"]
 
 _MAX_BYTES = 64 * 1024 * 1024
-_SHOWN = 5
-"""So many broken lines are named at once."""
+_MAX_REPORTED = 5
+"""The maximum number of invalid lines that one error reports."""
 
 
 def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
-    """A profile's text with the digest of each list that it names, and the lists, read from this folder.
+    """Read a profile's payee lists from `folder`. Return the text with digests added to the references, and the lists.
 
-    A list whose digest is written already may be missing: a node that has the profile in force has it.
+    A file may be missing if its reference already has a digest, because a node with that profile active has the list.
 
     Raises:
-        ConfigError: a list cannot be read, or is not the one of its digest.
+        ConfigError: a list is unreadable or does not match its digest.
     """
     if "file:" not in text:
         return text, ()
-    lines, found = text.splitlines(keepends=True), dict[str, bytes]()
-    for node in _named(parse_settings(text, "profile")):
-        named = PAYEE_FILE.fullmatch(str(node.value))
-        assert named is not None
-        name, digest = named[1], named[2]
+    lines, lists = text.splitlines(keepends=True), dict[str, bytes]()
+    for node in _file_references(parse_settings(text, "profile")):
+        reference = PAYEE_FILE.fullmatch(str(node.value))
+        assert reference is not None
+        name, digest = reference[1], reference[2]
         if digest is not None and not (folder / name).exists():
             continue
-        if name not in found:
-            found[name] = packed(read_payees(folder / name, network))
-        exact = payees_digest(found[name]).hex()
-        if digest is not None and digest != exact:
+        if name not in lists:
+            lists[name] = packed(read_payees(folder / name, network))
+        actual_digest = payees_digest(lists[name]).hex()
+        if digest is not None and digest != actual_digest:
             raise ConfigError(
-                f"{folder / name}: is not the list that the profile means (line {node.line}); remove the # and what "
-                "follows it there to take the file as it is now"
+                f"{folder / name}: does not match the digest on line {node.line} of the profile; remove the # and the "
+                "digest there to use the file as it is now",
+                code="payee-list-changed",
             )
         if digest is None:
-            at = node.line - 1
-            lines[at] = re.sub(rf"file:{re.escape(name)}(?![\w.#-])", f"file:{name}#{exact}", lines[at])
-    if sum(map(_count, found.values())) > MOST_PAYEES:
+            index = node.line - 1
+            lines[index] = re.sub(
+                rf"file:{re.escape(name)}(?![\w.#-])", f"file:{name}#{actual_digest}", lines[index]
+            )
+    if sum(map(_count, lists.values())) > MOST_PAYEES:
         raise ConfigError(
-            f"the files of one profile may name {MOST_PAYEES:_} payees together, and these are more"
+            f"the files of one profile list more than {MOST_PAYEES:_} payees in total; shorten them",
+            code="too-many-payees",
         )
-    return "".join(lines), tuple(sorted((payees_digest(one), one) for one in set(found.values())))
+    return "".join(lines), tuple(sorted((payees_digest(payees), payees) for payees in set(lists.values())))
 
 
-def _named(node: Node) -> Iterator[Scalar]:
-    """Every value of a profile that names a file of payees."""
+def _file_references(node: Node) -> Iterator[Scalar]:
+    """Yield every value in a profile that references a payee file."""
     match node:
         case Mapping(entries=entries):
             for entry in entries:
-                yield from _named(entry.node)
+                yield from _file_references(entry.node)
         case Sequence(items=items):
             for item in items:
-                yield from _named(item)
+                yield from _file_references(item)
         case Scalar(value=str() as text) if PAYEE_FILE.fullmatch(text):
             yield node
         case _:
@@ -78,50 +83,58 @@ def _named(node: Node) -> Iterator[Scalar]:
 
 
 def _count(data: bytes) -> int:
-    count = at = 0
-    while at < len(data):
-        count, at = count + 1, at + 1 + data[at]
+    count = offset = 0
+    while offset < len(data):
+        count, offset = count + 1, offset + 1 + data[offset]
     return count
 
 
 def read_payees(path: Path, network: Network) -> set[bytes]:
-    """The scripts of a list of payees; ConfigError names the lines that are wrong."""
+    """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
     text = read_brought(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
-    seen, wrong = dict[bytes, int](), list[str]()
+    seen, problems = dict[bytes, int](), list[str]()
     for number, address in _addresses(path, text):
         try:
             script = read_payee(address, network)
         except ValueError as fault:
-            wrong.append(f"line {number}: {shown(address, 100)}: {fault}")
+            problems.append(f"line {number}: {shown(address, 100)}: {fault}")
             continue
         if script in seen:
-            wrong.append(f"line {number}: {shown(address, 100)} stands in line {seen[script]} already")
+            problems.append(f"line {number}: {shown(address, 100)} is a duplicate of line {seen[script]}")
         seen.setdefault(script, number)
-    if wrong:
-        more = f"; and {len(wrong) - _SHOWN} more" if len(wrong) > _SHOWN else ""
-        raise ConfigError(f"{one_line(str(path))}: {'; '.join(wrong[:_SHOWN])}{more}")
+    if problems:
+        more = f"; and {len(problems) - _MAX_REPORTED} more" if len(problems) > _MAX_REPORTED else ""
+        raise ConfigError(f"{one_line(str(path))}: {'; '.join(problems[:_MAX_REPORTED])}{more}")
     if not seen:
-        raise ConfigError(f"{one_line(str(path))}: names nobody; write one address a line")
+        raise ConfigError(
+            f"{one_line(str(path))}: has no payees; write one address per line", code="payee-list-empty"
+        )
     if len(seen) > MOST_PAYEES:
-        raise ConfigError(f"{one_line(str(path))}: {len(seen):_} payees; the most is {MOST_PAYEES:_}")
+        raise ConfigError(
+            f"{one_line(str(path))}: has {len(seen):_} payees; the limit is {MOST_PAYEES:_}",
+            code="too-many-payees",
+        )
     return set(seen)
 
 
 def _addresses(path: Path, text: str) -> Iterator[tuple[int, str]]:
-    """Each line's number and address; comments and blank lines are passed over."""
+    """Yield the line number and address of each entry, skipping comments and blank lines."""
     lines = [line.partition("#")[0].strip() for line in text.splitlines()]
-    first = next((at for at, line in enumerate(lines) if line), 0)
-    heads = re.split(r"[,;\t]", lines[first].lower()) if lines else []
-    names = [name.strip().strip('"') for name in heads]
+    first = next((index for index, line in enumerate(lines) if line), 0)
+    header = re.split(r"[,;\t]", lines[first].lower()) if lines else []
+    names = [name.strip().strip('"') for name in header]
     if "address" not in names:
         yield from ((number, line) for number, line in enumerate(lines, 1) if line)
         return
-    column, mark = names.index("address"), next((one for one in ",;\t" if one in lines[first]), ",")
+    column, delimiter = (
+        names.index("address"),
+        next((candidate for candidate in ",;\t" if candidate in lines[first]), ","),
+    )
     for number, line in enumerate(text.splitlines()[first + 1 :], first + 2):
         if not lines[number - 1]:
             continue
         try:
-            [row] = csv.reader([line], delimiter=mark, strict=True)
+            [row] = csv.reader([line], delimiter=delimiter, strict=True)
         except (csv.Error, ValueError):
             raise ConfigError(f"{one_line(str(path))}: line {number}: a quote is not closed") from None
         yield number, row[column].strip() if column < len(row) else ""

@@ -1,6 +1,6 @@
-"""The files a person writes: from the disk to a tree that knows its lines.
+"""Reads a settings file into a tree with line numbers.
 
-What of YAML is read, and why no more, stands in `cluster.settings.strict_yaml`.
+`cluster.settings.strict_yaml` describes the supported subset of YAML.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ __all__ = ["load_settings", "read_settings_text"]
 
 
 def load_settings(path: Path) -> Node:
-    """The tree of a settings file; SettingsError when there is none or it is not as it must be."""
+    """Read and parse a settings file. Raise SettingsError if it is missing or invalid."""
     return parse_settings(read_settings_text(path), str(path))
 
 
 def read_settings_text(path: Path) -> str:
-    """A settings file's text, bounded; SettingsError when it cannot be read or is not UTF-8."""
+    """Return a settings file's text. Raise SettingsError if it is unreadable, too large or not UTF-8."""
     name = str(path)
     try:
         raw = read_brought(path, max_bytes=MAX_FILE_BYTES)

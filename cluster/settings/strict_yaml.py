@@ -1,10 +1,10 @@
-"""Strict YAML: the small part of YAML that two parsers read alike, as a tree that knows its lines.
+"""Parses the subset of YAML on which libyaml and PyYAML agree, into a tree with line numbers.
 
-YAML is convenient and full of surprises, so only a small part of it is read: mappings, lists and one-line values;
-`true` and `false`, decimal whole numbers, `null`, and texts. No anchors, aliases, tags, merges or directives; no
-floats, octals, `yes` or `on`; no key twice; no tab and nothing invisible. Size, depth and the number of values are
-bounded before they cost anything. We build the tree from the parser's events, so nothing recurses and nothing is
-constructed. The parser is libyaml; what it reads otherwise than PyYAML's own is refused (docs/design/policy.md).
+The subset has mappings, lists and single-line scalars: `true`, `false`, decimal integers, `null` and strings.
+It rejects anchors, aliases, tags, merges, directives, floats, octals, `yes`, `on`, duplicate keys, tabs and
+invisible characters. Size, depth and the number of values are checked before they use resources. The tree is
+built from parser events, so there is no recursion and no object construction. The parser is libyaml, and input
+that PyYAML's pure-Python parser would read differently is rejected (docs/design/policy.md).
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ from policy.profile.tree import Entry, Mapping, Node, Scalar, Sequence
 from policy.profile.wording import shown
 
 MAX_FILE_BYTES = 256 * 1024
-"""A settings file is not larger than this."""
+"""The maximum size of a settings file."""
 
 MAX_DEPTH = 16
-"""Groups and lists are not nested deeper than this."""
+"""The maximum nesting depth of mappings and lists."""
 
 MAX_NODES = 20_000
-"""A file holds no more values, lists, groups and keys than this."""
+"""The maximum total number of values, lists, mappings and keys in a file."""
 
 MAX_TEXT = 2_000
-"""A single value is not longer than this."""
+"""The maximum length of one value, in characters."""
 
 MAX_KEY = 200
-"""A key is not longer than this; the parsers' own bound for a key is 1024, each counted in its own way."""
+"""The maximum length of a key. Both parsers limit keys to 1024, but they count differently."""
 
 _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]{0,17}|[1-9][0-9]{0,2}(?:_[0-9]{3}){1,5})")
 _NUMBER_LIKE = re.compile(
@@ -54,41 +54,42 @@ _NUMBER_LIKE = re.compile(
 )
 _BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n", "true", "false"})
 _RESERVED_WORDS = _BOOLEAN_LIKE | {"null"}
-# Characters that make a reader of the file see something else than the program does: controls, spaces that are none,
-# what has no width, what turns the direction, and what is not a character at all. A carriage return alone ends a line
-# for YAML, and a comment with it, where an editor shows one line and a terminal the second over the first. A tab is
-# as wide as each editor likes, and each parser allows it in other places.
+# Characters that can make a person read the file differently from the program: control characters, unusual
+# spaces, zero-width and bidirectional characters, and noncharacters. A lone carriage return ends a line (and a
+# comment) for YAML, but an editor shows one line and a terminal overwrites the first with the second. A tab's
+# width depends on the editor, and the two parsers allow tabs in different positions.
 _DECEIVING = re.compile(
     "\r(?!\n)|[\u0000-\u0009\u000b\u000c\u000e-\u001f\u007f-\u00a0\u00ad\u034f\u061c\u115f\u1160\u1680\u17b4\u17b5"
     "\u180b-\u180f\u2000-\u200f\u2028-\u202f\u205f-\u206f\u2800\u3000\u3164\ud800-\udfff\ufe00-\ufe0f\ufeff\uffa0"
     "\ufff0-\ufffb\ufffe\uffff\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff]"
 )
 _DECEIVING_ASCII = re.compile("\r(?!\n)|[\x00-\x09\x0b\x0c\x0e-\x1f\x7f]")
-# Only what a person would see anyway: an escape may not bring back what stands above.
+# Allow only the escapes for backslash and double quote, so that an escape cannot produce a character banned
+# above.
 _ESCAPE = re.compile(r"\\(?![\\\"])|(?:\\[\\\"])+", re.ASCII)
 _HINTS = (
     (
         "mapping values are not allowed",
-        "indent the line like its neighbours, or quote a text that holds a colon",
+        "indent the line like its neighbours, or quote a value that contains a colon",
     ),
-    ("cannot start any token", "quote a text that begins with a sign such as @, % or `"),
+    ("cannot start any token", "quote a value that starts with a character such as @, % or `"),
     ("end of stream", "close the quote or bracket"),
     ("expected ','", "close the bracket, and write a comma between two items"),
     ("expected key", "indent the line like its neighbours, and end each key with a colon"),
     ("expected '-'", "indent the line like its neighbours, and begin each item with `- `"),
     ("could not find expected ':'", "write `KEY: VALUE`, with a colon and a space"),
-    ("node content", "take out the bracket or comma that is one too many"),
+    ("node content", "remove the extra bracket or comma"),
     ("block sequence entries", "begin a list on a line of its own, or write it in brackets"),
     ("document start", "indent the line like its neighbours"),
 )
 
 
 class SettingsError(ConfigError, ValueError):
-    """A file that does not load, in one line: `FILE:LINE: path: what; what to do`."""
+    """A settings file is invalid. The message has the form `FILE:LINE: key path: problem; advice`."""
 
     def __init__(self, file: str, line: int, path: str, text: str) -> None:
-        place = f"{shown(file, 500)}:{line}" if line else shown(file, 500)
-        super().__init__(f"{place}: {path}: {text}" if path else f"{place}: {text}")
+        location = f"{shown(file, 500)}:{line}" if line else shown(file, 500)
+        super().__init__(f"{location}: {path}: {text}" if path else f"{location}: {text}")
         self.file = file
         self.line = line
         self.path = path
@@ -96,17 +97,17 @@ class SettingsError(ConfigError, ValueError):
 
 
 class Parser(Protocol):
-    """What gives a text's events one by one: a loader of PyYAML, over libyaml or not."""
+    """A YAML event source: a PyYAML loader, with or without libyaml."""
 
     def get_event(self) -> Event | None:
-        """The next event, or None after the last."""
+        """Return the next event, or None at the end."""
 
     def dispose(self) -> None:
-        """Let go of the text."""
+        """Release the parser's resources."""
 
 
 def parse_settings(text: str, file: str) -> Node:
-    """The tree of a text; `file` is only named in errors. SettingsError for whatever is not plain, strict YAML."""
+    """Parse strict YAML into a tree. Raise SettingsError on anything else. `file` is used only in error messages."""
     if not yaml.__with_libyaml__:
         raise SettingsError(
             file, 0, "", "cannot be read: this PyYAML has no libyaml; install it from a wheel (`make env`)"
@@ -115,7 +116,7 @@ def parse_settings(text: str, file: str) -> Node:
 
 
 def tree_of(text: str, file: str, parser_of: Callable[[str], Parser]) -> Node:
-    """The tree of a text from a parser's events; SettingsError as soon as one of them is not allowed."""
+    """Build a tree with the given parser. Raise SettingsError at the first event outside the supported subset."""
     _check_characters(text, file)
     try:
         parser = parser_of(text)
@@ -139,30 +140,30 @@ def _check_characters(text: str, file: str) -> None:
         return
     line = text.count("\n", 0, deceiving.start()) + 1
     if deceiving[0] == "\t":
-        raise SettingsError(file, line, "", "holds a tab; write spaces instead")
+        raise SettingsError(file, line, "", "contains a tab; use spaces instead")
     name = ascii(deceiving[0])[1:-1]
     raise SettingsError(
-        file, line, "", f"holds an invisible or direction-changing character ({name}); remove it"
+        file, line, "", f"contains an invisible or direction-changing character ({name}); remove it"
     )
 
 
 def _not_yaml(file: str, fault: yaml.MarkedYAMLError) -> SettingsError:
     mark = fault.problem_mark or fault.context_mark
     problem = shown((fault.problem or "not YAML").replace("\n", " "), 120)
-    if "nesting depth" in problem:  # the parser has a limit of its own, and may meet it first
+    if "nesting depth" in problem:  # the parser may hit its own depth limit before ours
         return SettingsError(
             file, mark.line + 1 if mark else 0, "", f"is nested deeper than {MAX_DEPTH} levels; flatten it"
         )
     hint = next((hint for part, hint in _HINTS if part in problem), "check indentation, quotes and colons")
     if mark is not None and fault.context_mark is not None and fault.context_mark.line != mark.line:
-        problem += f" in what begins on line {fault.context_mark.line + 1}"
+        problem += f" in the element that starts on line {fault.context_mark.line + 1}"
     return SettingsError(
         file, mark.line + 1 if mark is not None else 0, "", f"is not YAML here: {problem}; {hint}"
     )
 
 
-class _Open:
-    """A group or list that is not closed yet."""
+class _OpenCollection:
+    """A mapping or list whose end has not been parsed yet."""
 
     __slots__ = (
         "children",
@@ -185,18 +186,18 @@ class _Open:
         self.children: list[Node] = []
         self.entries: list[Entry] = []
         self.keys: dict[str, int] = {}
-        self.key: str | None = None  # read, and its value is not
+        self.key: str | None = None  # the key whose value comes next
         self.key_line = 0
         self.child_path = path
 
     def close(self) -> Node:
-        """The finished node."""
+        """Return the finished node."""
         if self.is_mapping:
             return Mapping(self.line, self.path, tuple(self.entries))
         return Sequence(self.line, self.path, tuple(self.children))
 
     def add(self, node: Node) -> None:
-        """Put a finished child in its place."""
+        """Append a finished child, under the pending key if this is a mapping."""
         if self.key is None:
             self.children.append(node)
         else:
@@ -205,26 +206,26 @@ class _Open:
 
 
 class _Builder:
-    """Events in, one tree out, with every bound checked as the events come."""
+    """Builds a tree from parser events, checking every limit as the events arrive."""
 
     def __init__(self, file: str, text: str) -> None:
         self._file = file
         self._text = text
-        self._open: list[_Open] = []
+        self._open: list[_OpenCollection] = []
         self._root: Node | None = None
         self._nodes = 0
-        # What was read unquoted before needs no second look: keys and values come again with every rule.
+        # Cache the checks of unquoted keys and values, which repeat in every rule.
         self._shown: dict[str, str] = {}
         self._values: dict[str, str | int | bool | None] = {}
 
     def build(self, get_event: Callable[[], Event | None]) -> Node:
-        """The tree of one document."""
+        """Consume all events and return the tree of the single document."""
         while (event := get_event()) is not None:
-            # Most events are scalars, and asking for the exact type is the cheapest question.
+            # Most events are scalars, and an exact type check is the fastest test.
             if type(event) is ScalarEvent:
                 self._scalar(event)
             else:
-                self._take(event)
+                self._handle_event(event)
         if self._root is None:
             raise SettingsError(self._file, 1, "", "is empty; start from the examples in configs/")
         return self._root
@@ -233,8 +234,8 @@ class _Builder:
         line = event.start_mark.line + 1 if event.start_mark is not None else 0
         return SettingsError(self._file, line, path, text)
 
-    def _place(self) -> str:
-        """The path of what comes next."""
+    def _next_path(self) -> str:
+        """Return the key path of the next node."""
         if not self._open:
             return ""
         top = self._open[-1]
@@ -242,14 +243,14 @@ class _Builder:
             return f"{top.path}[{len(top.children)}]"
         return top.path if top.key is None else top.child_path
 
-    def _take(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         match event:
             case MappingStartEvent() | SequenceStartEvent():
                 self._begin(event)
             case MappingEndEvent() | SequenceEndEvent():
                 self._put(self._open.pop().close())
             case AliasEvent():
-                raise self._fail(event, self._place(), "is an alias (`*`); write the value out")
+                raise self._fail(event, self._next_path(), "is an alias (`*`); write the value out")
             case DocumentStartEvent():
                 if self._root is not None:
                     raise self._fail(event, "", "begins a second document; keep one per file")
@@ -258,7 +259,9 @@ class _Builder:
             case StreamStartEvent() | StreamEndEvent() | DocumentEndEvent():
                 return
             case _:
-                raise self._fail(event, self._place(), "is not understood; write keys, lists and values")
+                raise self._fail(
+                    event, self._next_path(), "is unsupported YAML; use only keys, lists and values"
+                )
 
     def _put(self, node: Node) -> None:
         if self._open:
@@ -266,31 +269,33 @@ class _Builder:
         else:
             self._root = node
 
-    def _too_much(self, event: ScalarEvent | MappingStartEvent | SequenceStartEvent) -> SettingsError:
+    def _node_error(self, event: ScalarEvent | MappingStartEvent | SequenceStartEvent) -> SettingsError:
         if self._nodes > MAX_NODES:
-            return self._fail(event, "", f"holds more than {MAX_NODES:_} values; split or shorten the file")
+            return self._fail(event, "", f"has more than {MAX_NODES:_} values; split or shorten the file")
         if event.anchor is not None:
             return self._fail(
-                event, self._place(), "has an anchor (`&`); write the value out where it is needed"
+                event, self._next_path(), "has an anchor (`&`); write the value out where it is needed"
             )
-        return self._fail(event, self._place(), "has a tag (`!`); write a plain value")
+        return self._fail(event, self._next_path(), "has a tag (`!`); write a plain value")
 
     def _begin(self, event: MappingStartEvent | SequenceStartEvent) -> None:
         self._nodes += 1
         if self._nodes > MAX_NODES or event.anchor is not None or event.tag is not None:
-            raise self._too_much(event)
+            raise self._node_error(event)
         if self._open and self._open[-1].is_mapping and self._open[-1].key is None:
-            raise self._fail(event, self._place(), "has a group or list as a key; a key is one word")
+            raise self._fail(event, self._next_path(), "has a mapping or list as a key; use a single word")
         if len(self._open) >= MAX_DEPTH:
-            raise self._fail(event, self._place(), f"is nested deeper than {MAX_DEPTH} levels; flatten it")
+            raise self._fail(
+                event, self._next_path(), f"is nested deeper than {MAX_DEPTH} levels; flatten it"
+            )
         assert event.start_mark is not None
         line = event.start_mark.line + 1
-        self._open.append(_Open(line, self._place(), isinstance(event, MappingStartEvent)))
+        self._open.append(_OpenCollection(line, self._next_path(), isinstance(event, MappingStartEvent)))
 
     def _scalar(self, event: ScalarEvent) -> None:
         self._nodes += 1
         if self._nodes > MAX_NODES or event.anchor is not None or event.tag is not None:
-            raise self._too_much(event)
+            raise self._node_error(event)
         start, end, style = event.start_mark, event.end_mark, event.style
         assert start is not None
         assert end is not None
@@ -298,46 +303,49 @@ class _Builder:
         if end.line >= line or style == "|" or style == ">":  # noqa: PLR1714 -- asked for every value
             raise self._fail(
                 event,
-                self._place(),
+                self._next_path(),
                 "spans several lines; write it on one, close the bracket or quote, or put a space after the colon",
             )
         if len(event.value) > MAX_TEXT:
-            raise self._fail(event, self._place(), f"is longer than {MAX_TEXT:_} characters; shorten it")
+            raise self._fail(event, self._next_path(), f"is longer than {MAX_TEXT:_} characters; shorten it")
         if style == '"':
             self._check_escapes(event, self._text[start.index : end.index])
         top = self._open[-1] if self._open else None
         if top is not None and top.is_mapping and top.key is None:
             self._key(event, line, top)
         else:
-            # PyYAML has no style for an unquoted value, libyaml an empty one.
-            self._put(Scalar(line, self._place(), event.value if style else self._plain(event)))
+            # The style of an unquoted value is None in PyYAML and "" in libyaml.
+            self._put(Scalar(line, self._next_path(), event.value if style else self._plain(event)))
 
-    def _check_escapes(self, event: ScalarEvent, written: str) -> None:
-        if any(len(found[0]) == 1 for found in _ESCAPE.finditer(written)):
+    def _check_escapes(self, event: ScalarEvent, source: str) -> None:
+        if any(len(match[0]) == 1 for match in _ESCAPE.finditer(source)):
             raise self._fail(
-                event, self._place(), 'has an escape other than `\\\\` and `\\"`; write the character itself'
+                event,
+                self._next_path(),
+                'has an escape other than `\\\\` and `\\"`; write the character itself',
             )
 
-    def _key(self, event: ScalarEvent, line: int, group: _Open) -> None:
+    def _key(self, event: ScalarEvent, line: int, group: _OpenCollection) -> None:
         key: str = event.value
         name = self._shown.get(key)
         if name is None:
             self._check_key(event, group.path)
             name = shown(key, 40)
-            if not event.style:  # a quoted `on` is a key; an unquoted one after it is still none
+            # do not cache quoted keys: a quoted `on` is valid, but a later unquoted `on` is not
+            if not event.style:
                 self._shown[key] = name
         if key in group.keys:
             raise self._fail(
                 event,
                 group.prefix + name,
-                f"stands here twice (first on line {group.keys[key]}); keep one",
+                f"duplicate key (first on line {group.keys[key]}); remove one of them",
             )
         group.keys[key] = group.key_line = line
         group.key = key
         group.child_path = group.prefix + name
 
     def _plain(self, event: ScalarEvent) -> str | int | bool | None:
-        """An unquoted value."""
+        """Return the parsed value of an unquoted scalar, with caching."""
         text: str = event.value
         if text not in self._values:
             self._values[text] = self._value(event)
@@ -346,25 +354,29 @@ class _Builder:
     def _check_key(self, event: ScalarEvent, path: str) -> None:
         key: str = event.value
         if key == "<<":
-            raise self._fail(event, path, "merges another group (`<<`); write its keys out")
+            raise self._fail(event, path, "merges another mapping (`<<`); write its keys out")
         if not key:
             raise self._fail(event, path, "has an empty key; give it a name")
         if len(key) > MAX_KEY:
             raise self._fail(event, path, f"has a key longer than {MAX_KEY} characters; shorten it")
         if not event.style and not isinstance(self._plain(event), str):
-            raise self._fail(event, path, f"has the key {shown(key, 40)}; a key is a word")
+            raise self._fail(event, path, f"has the invalid key {shown(key, 40)}; a key must be a word")
 
-    def _cut_number(self) -> str:
-        """For `{sent: 500,000sat}`, whose comma begins another key."""
-        begun = bool(self._open) and (self._open[-1].key or "")[:1].isdigit()
-        return "a comma in braces ends a value, so write `500_000sat` or `0.5btc`; else " if begun else ""
+    def _comma_hint(self) -> str:
+        """Return a hint for input like `{sent: 500,000sat}`, where the comma starts a new key. Otherwise return ""."""
+        key_is_digits = bool(self._open) and (self._open[-1].key or "")[:1].isdigit()
+        return (
+            "a comma in braces ends a value, so write `500_000sat` or `0.5btc`; else "
+            if key_is_digits
+            else ""
+        )
 
     def _value(self, event: ScalarEvent) -> str | int | bool | None:
-        """An unquoted value by our rules, which are fewer than YAML's."""
+        """Parse an unquoted scalar by the strict rules: a string, decimal integer, boolean or null."""
         text: str = event.value
         if "?" in text:
-            # In brackets PyYAML ends a text here and libyaml does not.
-            raise self._fail(event, self._place(), "holds a `?` outside quotes; quote the text")
+            # Inside brackets, PyYAML ends a scalar at `?` and libyaml does not.
+            raise self._fail(event, self._next_path(), "contains a `?` outside quotes; quote the value")
         if text[:1].isalpha() and text.lower() not in _RESERVED_WORDS:
             return text
         if text in {"true", "false"}:
@@ -372,15 +384,19 @@ class _Builder:
         if text == "null":
             return None
         if text in {"", "~"} or text.lower() == "null":
-            raise self._fail(event, self._place(), f"has no value; {self._cut_number()}write one (or `null`)")
+            raise self._fail(
+                event, self._next_path(), f"has no value; {self._comma_hint()}write one (or `null`)"
+            )
         if text.lower() in _BOOLEAN_LIKE:
-            raise self._fail(event, self._place(), f"`{text}` is not read; write true or false (or quote it)")
+            raise self._fail(
+                event, self._next_path(), f"`{text}` is ambiguous; write true or false (or quote it)"
+            )
         if _INTEGER.fullmatch(text):
             return int(text.replace("_", ""))
         if _NUMBER_LIKE.fullmatch(text):
             raise self._fail(
                 event,
-                self._place(),
-                f"`{shown(text, 40)}` is not a decimal whole number; write one such as `200_000`, or a unit with it",
+                self._next_path(),
+                f"`{shown(text, 40)}` is not a decimal whole number; write a number such as `200_000`, or add a unit",
             )
         return text

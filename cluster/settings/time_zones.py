@@ -1,7 +1,7 @@
-"""Time zones by name, from the tables of the `tzdata` distribution and from nowhere else.
+"""Looks up time zones by name, using only the `tzdata` package.
 
-A system has tables of its own, of any age, and a directory that anyone may set by a variable; two nodes that read a
-policy's hours by different tables would judge differently.
+The system's tables may be outdated and can be redirected by an environment variable. Two nodes with different
+tables would judge a policy's hours differently.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _NAME = re.compile(r"[A-Za-z0-9_+-]{1,32}(?:/[A-Za-z0-9_+-]{1,32}){0,2}")
 
 
 def zone_of(name: str) -> Zone:
-    """The time zone of this name; ValueError, with the nearest name, when there is none."""
+    """Return the named time zone. Raise ValueError, suggesting the closest name, if it does not exist."""
     if name == "UTC":
         return Zone("UTC", UTC)
     if not _NAME.fullmatch(name) or name not in _names():
@@ -29,7 +29,7 @@ def zone_of(name: str) -> Zone:
     return _zone(name)
 
 
-# The tables cannot change while the process runs, and a profile may name a zone in every rule.
+# Cached because the tables do not change while the process runs, and a profile may name a zone in every rule.
 @cache
 def _names() -> frozenset[str]:
     try:
@@ -48,11 +48,14 @@ def _zone(name: str) -> Zone:
 
 
 def _no_tables() -> ConfigError:
-    return ConfigError("the tables of time zones (tzdata) are missing or damaged; install them (`make env`)")
+    return ConfigError(
+        "the time zone tables (tzdata) are missing or damaged; install them (`make env`)",
+        code="tzdata-missing",
+    )
 
 
 def _nearest(name: str) -> str:
-    """A hint such as "; did you mean `Europe/Vienna`?"; a city alone, or small letters, find their zone."""
+    """Return a hint such as "; did you mean `Europe/Vienna`?". A bare city or a lower-case name also matches."""
     by_word: dict[str, str] = {}
     for known in sorted(_names(), key=len):
         by_word.setdefault(known.lower(), known)

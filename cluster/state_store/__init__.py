@@ -1,7 +1,7 @@
-"""A node's state kept elsewhere: two kinds of stores, and what a node makes of them.
+"""Off-machine copies of a node's record log, in a directory or on a VSS server.
 
-A store is not trusted: everything is sealed before it leaves, and every answer is checked. The local disk stays what
-protects a letter; the store follows it.
+A state store is untrusted: everything is encrypted before it is sent, and every reply is verified. Only the
+local commit gates the sending of a message. The state store follows it asynchronously.
 """
 
 from cluster.state_store.directory import DirectoryStore

@@ -1,4 +1,4 @@
-"""The chain of records as a state store keeps it: batches in a row, and a head object that ties them together."""
+"""The layout of the record log in a state store: numbered batches of records, and a head object."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from cluster.records.log import GENESIS, Head, Record
 __all__ = ["BATCH_BYTES", "Batch", "Position", "StoreHead", "record_size"]
 
 BATCH_BYTES = 63 * 1024
-"""A batch takes no further record once it holds so much; a larger record is a batch of its own."""
+"""The maximum size of a batch. A larger record gets a batch of its own."""
 
 RECORD_OVERHEAD = 128
-"""What a record takes in a batch beside its body, at most."""
+"""An upper bound on the bytes that a record takes in a batch, in addition to its body."""
 
 Height = Annotated[int, Meta(ge=0, le=2**53)]
 
 
-class _Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A record in a batch."""
+class _BatchRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The serialized form of a record in a batch."""
 
     kind: Annotated[str, Meta(min_length=1, max_length=64)]
     wallet_id: Bytes32
@@ -31,26 +31,26 @@ class _Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Records in a row: which batch it is, the height of its first record, and the hash of the record before."""
+    """A run of consecutive records, with its index, the height of its first record and the preceding record's hash."""
 
     index: Count
     first: Height
     prev: Bytes32
-    kept: tuple[_Kept, ...]
+    kept: tuple[_BatchRecord, ...]
 
     @property
     def begin(self) -> Head:
-        """Where the chain stands before it."""
+        """The log head before this batch's first record."""
         return Head(self.first, self.prev)
 
     @property
     def records(self) -> tuple[Record, ...]:
-        """Its records, in order."""
-        return tuple(Record(one.kind, one.wallet_id, one.body) for one in self.kept)
+        """The batch's records, in order."""
+        return tuple(Record(stored.kind, stored.wallet_id, stored.body) for stored in self.kept)
 
 
 class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the store holds: for which cluster, how many batches, the version of the last, where the chain stands."""
+    """The head object: the cluster, the number of batches, the last batch's version, and the log head."""
 
     cluster_id: Bytes32
     epoch: Count
@@ -62,7 +62,7 @@ class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 def record_size(record: Record) -> int:
-    """About how much a record takes in a batch; never less than it does."""
+    """Return an upper bound on the bytes that a record takes in a batch."""
     return len(record.body) + RECORD_OVERHEAD
 
 
@@ -72,7 +72,7 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """What a store holds, as far as the next write needs it: versions, the last batch, and the end of the chain."""
+    """The state of a store that the next write builds on: object versions, the last batch and the log head."""
 
     head_version: int = 0
     last_version: int = 0
@@ -81,30 +81,35 @@ class Position:
 
     @property
     def batches(self) -> int:
-        """How many batches there are."""
+        """The number of batches in the store."""
         return self.last.index + (self.last_version > 0)
 
     def after(self, records: Iterable[Record]) -> tuple[tuple[tuple[Batch, int], ...], Position]:
-        """The batches to be written once these records (one at least) follow, each with the version it replaces.
+        """Plan the write that appends `records`, which must not be empty.
 
         Returns:
-            them, and what the store holds once they and a head object are written.
+            the batches to write, each with the version that it replaces, and the store's position once they and
+            the head object are written.
         """
         full: list[tuple[Batch, int]] = []
         last, version, end = self.last, self.last_version, self.end
-        kept, size = list(last.kept), sum(len(one.body) + RECORD_OVERHEAD for one in last.kept)
+        kept, size = list(last.kept), sum(len(stored.body) + RECORD_OVERHEAD for stored in last.kept)
         for record in records:
             if kept and size + record_size(record) > BATCH_BYTES:
-                full.append((_holding(last, kept), version))
+                full.append((_with_records(last, kept), version))
                 last, version, kept, size = Batch(last.index + 1, end.height, end.hash, ()), 0, [], 0
-            kept.append(_Kept(record.kind, record.wallet_id, record.body))
+            kept.append(_BatchRecord(record.kind, record.wallet_id, record.body))
             size += record_size(record)
             end = end.after([record])
-        last = _holding(last, kept)
-        # A batch that was full already is not written again.
-        changed = tuple((batch, at) for batch, at in (*full, (last, version)) if batch != self.last)
+        last = _with_records(last, kept)
+        # Do not rewrite a last batch that was already full.
+        changed = tuple(
+            (batch, replaced_version)
+            for batch, replaced_version in (*full, (last, version))
+            if batch != self.last
+        )
         return changed, Position(self.head_version + 1, version + 1, last, end)
 
 
-def _holding(batch: Batch, kept: Sequence[_Kept]) -> Batch:
+def _with_records(batch: Batch, kept: Sequence[_BatchRecord]) -> Batch:
     return Batch(batch.index, batch.first, batch.prev, tuple(kept))

@@ -1,4 +1,4 @@
-"""A whole state store read and verified: that the chain holds, what else lies there, and how it fits a disk."""
+"""Verifies a whole state store: its hash chain, any foreign objects, and its consistency with the local log."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ __all__ = ["Checked", "Inventory", "check_by_note", "check_store", "take_invento
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """What lies in a store by its keys alone: this node's objects, and how many are not its own."""
+    """A store's listing: the keys and versions of this node's objects, and the number of foreign objects."""
 
     own: tuple[KeyVersion, ...]
     foreign: int
 
     def version(self, name: str) -> int:
-        """The version of one of its objects; 0 where there is none."""
+        """Return the version of this node's object `name`, or 0 if it does not exist."""
         return next((item.version for item in self.own if item.key == name), 0)
 
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """What a check found: how far the store's chain holds, and what is wrong, if anything."""
+    """The result of a check: the store's listing, its verified position, and the problem found, if any."""
 
     inventory: Inventory
     position: Position
@@ -39,7 +39,7 @@ class Checked:
 
 
 def take_inventory(store: StateStore, sealer: Sealer) -> Inventory:
-    """List a store."""
+    """List a store and separate this node's objects from foreign ones."""
     listed = list_all(store)
     names = own_names(sealer, len(listed))
     own = tuple(item for item in listed if item.key in names)
@@ -49,19 +49,22 @@ def take_inventory(store: StateStore, sealer: Sealer) -> Inventory:
 def check_store(
     store: StateStore, sealer: Sealer, chain: RecordLog, mark: Mark, cluster_id: bytes
 ) -> Checked:
-    """Read everything, and compare it with a disk."""
+    """Read and verify the whole store, and compare it with the local record log `chain`."""
     return _checked(
         store,
         sealer,
         chain.head,
         lambda seen: judge(seen, chain.head, chain.hash_at, mark, cluster_id),
-        _Compared(chain),
+        _BatchComparer(chain),
     )
 
 
 def check_by_note(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
-    """Read everything while the node runs: compared with the note, which may lag a little, of what was confirmed."""
-    return _checked(store, sealer, mark.head, lambda seen: _judged_by_note(seen, mark), lambda batch: None)
+    """Read and verify the whole store while the node is running and its log is locked.
+
+    The store is compared with `mark`, its last confirmed position, which may lag slightly.
+    """
+    return _checked(store, sealer, mark.head, lambda seen: _compare_with_mark(seen, mark), lambda batch: None)
 
 
 def _checked(
@@ -80,11 +83,13 @@ def _checked(
     except StoreFault as fault:
         return Checked(inventory, Position(), fault.finding)
     except NoSuchKey:
-        return Checked(inventory, Position(), Finding(Code.DAMAGED, "its head object went away meanwhile"))
+        return Checked(
+            inventory, Position(), Finding(Code.DAMAGED, "its head object disappeared during the check")
+        )
     return Checked(inventory, position, finding)
 
 
-def _judged_by_note(seen: Seen | Empty, mark: Mark) -> Finding | None:
+def _compare_with_mark(seen: Seen | Empty, mark: Mark) -> Finding | None:
     if not mark.known:
         return None
     if isinstance(seen, Empty):
@@ -93,12 +98,12 @@ def _judged_by_note(seen: Seen | Empty, mark: Mark) -> Finding | None:
         return Finding(Code.STALE, f"it had {mark.head.height} records and now has {seen.head.height}")
     through = seen.through if seen.head.height > mark.head.height else seen.head.hash
     if through != mark.head.hash:
-        return Finding(Code.FORKED, f"its first {mark.head.height} records are not those it confirmed")
+        return Finding(Code.FORKED, f"its first {mark.head.height} records differ from those it confirmed")
     return None
 
 
-class _Compared:
-    """Takes the batches of a store and compares each end with a disk, which names the first that differs."""
+class _BatchComparer:
+    """A batch callback that raises StoreFault at the first batch that differs from the local log."""
 
     def __init__(self, chain: RecordLog) -> None:
         self._chain = chain
@@ -107,5 +112,5 @@ class _Compared:
         end = batch.begin.after(batch.records)
         known = end.height <= self._chain.head.height
         if known and self._chain.hash_at(end.height) != end.hash:
-            text = f"its records {batch.first} to {end.height} are not those of this disk"
+            text = f"its records {batch.first} to {end.height} differ from the local record log"
             raise StoreFault(Code.FORKED, text)

@@ -1,4 +1,4 @@
-"""The `state_store:` section of config.yaml: which store, and where; whatever is not understood is refused."""
+"""Parses and writes the `state_store:` section of config.yaml. Unknown keys and values are rejected."""
 
 from __future__ import annotations
 
@@ -27,14 +27,17 @@ __all__ = [
 ]
 
 STORE_ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
-"""What names a keyspace."""
+"""The pattern of a store id, which names a keyspace."""
 
 _KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file")}
 
 
 @dataclass(frozen=True, slots=True)
 class DirectoryLocation:
-    """A directory, on another disk or a share; an empty `store_id` is the one that the seed gives."""
+    """A state store in a directory, on another disk or a network share.
+
+    An empty `store_id` is derived from the seed.
+    """
 
     path: Path
     store_id: str = ""
@@ -42,7 +45,11 @@ class DirectoryLocation:
 
 @dataclass(frozen=True, slots=True)
 class VssLocation:
-    """A VSS server; without a token file the login is a signature, without a file of authorities the system's count."""
+    """A state store on a VSS server.
+
+    Without `token_file`, the node logs in with a signature. Without `ca_file`, the system's CA certificates are
+    used.
+    """
 
     url: str
     token_file: Path | None = None
@@ -55,7 +62,7 @@ StorePlace = DirectoryLocation | VssLocation
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where a server is: only a machine's own loopback may be spoken to without TLS."""
+    """A parsed HTTP server URL. Only a loopback host may be used without TLS."""
 
     secure: bool
     host: str
@@ -64,32 +71,32 @@ class Address:
 
     @property
     def url(self) -> str:
-        """As the owner wrote it, in one form."""
+        """The URL in normalized form."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{'https' if self.secure else 'http'}://{host}:{self.port}{self.path}"
 
 
 def address_of(url: str) -> Address:
-    """The address in a URL; ValueError says what is wrong with it."""
+    """Parse a server URL. Raise ValueError if it is invalid, or uses plain HTTP for a remote host."""
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError:
-        raise ValueError("is no URL") from None
+        raise ValueError("is not a valid URL") from None
     if parts.scheme not in {"https", "http"} or not parts.hostname:
         raise ValueError("write https://store.example/vss")
     if parts.username or parts.password or parts.query or parts.fragment:
         raise ValueError("must have no user, password, query or fragment")
     if not url.isascii() or not url.isprintable() or " " in url:
-        raise ValueError("has characters that no URL has")
+        raise ValueError("contains characters that are invalid in a URL")
     secure = parts.scheme == "https"
     if not secure and not is_loopback(parts.hostname):
-        raise ValueError("is not this machine: write https://, so that nobody between can pretend to be it")
+        raise ValueError("is not this machine; use https:// so that the server is authenticated")
     return Address(secure, parts.hostname, port or (443 if secure else 80), parts.path.rstrip("/") or "/vss")
 
 
 def is_loopback(host: str) -> bool:
-    """Whether a name or address is this machine's own."""
+    """Return True if `host` is `localhost` or a loopback address."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -97,19 +104,19 @@ def is_loopback(host: str) -> bool:
 
 
 def read_place(node: Node) -> StorePlace:
-    """The store that a section names; ProfileError says which line is wrong."""
-    keys = ("kind", "store_id", *(key for words in _KINDS.values() for key in words))
+    """Parse the `state_store:` section. Raise ProfileError with the line number if it is invalid."""
+    keys = ("kind", "store_id", *(key for kind_keys in _KINDS.values() for key in kind_keys))
     fields = Fields(node, keys)
-    kind = text_at(fields, "kind", "one of directory, vss") or "directory"
+    kind = text_at(fields, "kind", "must be one of directory, vss") or "directory"
     if kind not in _KINDS:
-        raise wrong_at(fields, "kind", "one of directory, vss")
-    for other, words in _KINDS.items():
-        for key in words:
-            if other != kind and fields.get(key) is not None:
-                raise wrong_at(fields, key, f"is for `kind: {other}`; this is `kind: {kind}`")
-    store_id = text_at(fields, "store_id", "a name of letters, digits, `.`, `_` and `-`")
+        raise wrong_at(fields, "kind", "must be one of directory, vss")
+    for other_kind, kind_keys in _KINDS.items():
+        for key in kind_keys:
+            if other_kind != kind and fields.get(key) is not None:
+                raise wrong_at(fields, key, f"is for `kind: {other_kind}`, but this store has `kind: {kind}`")
+    store_id = text_at(fields, "store_id", "write a name of letters, digits, `.`, `_` and `-`")
     if store_id and not STORE_ID.fullmatch(store_id):
-        raise wrong_at(fields, "store_id", "is 1 to 120 letters, digits, `.`, `_` and `-`")
+        raise wrong_at(fields, "store_id", "must be 1 to 120 letters, digits, `.`, `_` and `-`")
     if kind == "directory":
         fields.need("path", "write the directory, such as /mnt/other-disk/assent")
         return DirectoryLocation(_absolute(fields, "path"), store_id)
@@ -117,18 +124,18 @@ def read_place(node: Node) -> StorePlace:
 
 
 def write_place(place: StorePlace) -> list[str]:
-    """The lines of the section, as `assent recover` leaves them."""
+    """Return the lines of the `state_store:` section for a store location."""
     if isinstance(place, DirectoryLocation):
-        words = {"kind": "directory", "path": str(place.path), "store_id": place.store_id}
+        values = {"kind": "directory", "path": str(place.path), "store_id": place.store_id}
     else:
-        words = {
+        values = {
             "kind": "vss",
             "url": place.url,
             "token_file": str(place.token_file or ""),
             "ca_file": str(place.ca_file or ""),
             "store_id": place.store_id,
         }
-    return ["state_store:", *(f'  {key}: "{quoted(value)}"' for key, value in words.items() if value)]
+    return ["state_store:", *(f'  {key}: "{quoted(value)}"' for key, value in values.items() if value)]
 
 
 def _url(fields: Fields) -> str:
@@ -140,30 +147,30 @@ def _url(fields: Fields) -> str:
 
 
 def file_at(fields: Fields, key: str) -> Path | None:
-    """The full path under a key, if it is written; ProfileError for one that depends on where a process starts."""
+    """Return the path under `key`, or None if the key is absent. Raise ProfileError if the path is relative."""
     return None if fields.get(key) is None else _absolute(fields, key)
 
 
 def _absolute(fields: Fields, key: str) -> Path:
     path = Path(text_at(fields, key, "write a path"))
     if not path.is_absolute():
-        raise wrong_at(fields, key, "is not an absolute path: write it from / on")
+        raise wrong_at(fields, key, "is not an absolute path; start it with /")
     return path
 
 
 def text_at(fields: Fields, key: str, hint: str) -> str:
-    """The text under a key; "" where nothing is written, ProfileError with the hint for anything else."""
+    """Return the string under `key`, or "" if the key is absent. Raise ProfileError with `hint` for other types."""
     node = fields.get(key)
     return "" if node is None else need_text(node, hint)
 
 
 def wrong_at(fields: Fields, key: str, text: str) -> ProfileError:
-    """What to raise when the value under a key is wrong: it names line and key."""
+    """Return a ProfileError for the value under `key`, with its line and key path."""
     node = fields.get(key)
-    assert node is not None  # it is what is wrong
+    assert node is not None  # the caller has just read this key
     return ProfileError(node.line, node.path, text)
 
 
 def quoted(text: str) -> str:
-    """What stands between double quotes in a settings file to mean this text."""
+    """Escape `text` for use between double quotes in a settings file."""
     return text.replace("\\", "\\\\").replace('"', '\\"')

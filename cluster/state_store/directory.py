@@ -1,7 +1,8 @@
-"""A store of state in a directory: on another disk, a stick, or a share that another machine backs up.
+"""A state store in a directory, such as another disk, a USB stick or a network share that is backed up.
 
-One SQLite file with a rollback journal, because a write-ahead log does not work on a share. Several nodes may use one
-directory, each in a keyspace of its own. It follows the same rules as a server; what is in it is sealed.
+It is one SQLite file with a rollback journal, because a write-ahead log does not work on a network share.
+Several nodes may share a directory, each with its own keyspace. The semantics are those of a VSS server, and
+the contents are encrypted.
 """
 
 from __future__ import annotations
@@ -34,22 +35,22 @@ __all__ = ["FILE_NAME", "DirectoryStore"]
 
 FILE_NAME = "state-store.sqlite3"
 
-_CAREFUL = ("trusted_schema = OFF", "cell_size_check = ON", "synchronous = EXTRA", "fullfsync = ON")
-"""EXTRA: its journal is not in WAL mode, so the folder is synced too when that is removed."""
+_PRAGMAS = ("trusted_schema = OFF", "cell_size_check = ON", "synchronous = EXTRA", "fullfsync = ON")
+"""The connection's pragmas. Outside WAL mode, EXTRA is needed to sync the directory when the journal is deleted."""
 
 APPLICATION_ID = 0x41535353
-"""Marks the file as ours in its SQLite header (`ASSS`)."""
+"""The SQLite application id of a state store (`ASSS`)."""
 
 BUSY_MS = 5_000
-"""How long another node that writes into the same directory is waited for."""
+"""How long to wait for another node that is writing to the same directory."""
 
 _ROLLBACK_JOURNAL = b"\x01\x01"
-"""Stands at `_MODE_AT` in a file whose changes go by a rollback journal."""
+"""The header bytes at offset `_MODE_AT` of a database that uses a rollback journal."""
 
 _MODE_AT = 18
 
-_OF_SEVERAL = bytes.fromhex("d9d505f920a163d7")
-"""Ends a journal that is one of several databases', and names the file that lists them all."""
+_SUPER_JOURNAL_MAGIC = bytes.fromhex("d9d505f920a163d7")
+"""The last bytes of a journal that belongs to a multi-database transaction and names a super-journal file."""
 
 _LAYOUT = (
     """CREATE TABLE object (
@@ -63,29 +64,29 @@ _LAYOUT = (
 )
 
 _WHOLE_LAYOUT = frozenset((*_LAYOUT, "CREATE TABLE sqlite_sequence(name,seq)"))
-"""What stands in the schema: SQLite's own table too, as a name that looks like one of its own proves nothing."""
+"""The complete expected schema. It includes SQLite's own table, because an attacker could imitate that name."""
 
 
 class DirectoryStore:
-    """The objects of one keyspace in a directory; used by the thread that opened it."""
+    """One keyspace of a directory store. Only the thread that opened it may use it."""
 
     def __init__(self, directory: Path, store_id: str) -> None:
-        """Open the store, making an empty one if the directory has none; StoreUnavailable if there is no directory."""
+        """Open the store, creating an empty one if needed. Raise StoreUnavailable if the directory does not exist."""
         self._store_id = store_id
         self._prepared = False
         self.path = directory / FILE_NAME
         if not directory.is_dir():
-            raise StoreUnavailable(f"{directory}: there is no such directory; is the disk mounted?")
+            raise StoreUnavailable(f"{directory}: no such directory; is the disk mounted?")
         try:
             flags = os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
-            # Kept open: to close it would let go of the locks that SQLite holds on the same file.
+            # Keep this descriptor open, because closing it would release SQLite's POSIX locks on the same file.
             self._file = os.open(self.path, flags, 0o600)
         except OSError as error:
             raise StoreUnavailable(f"{self.path}: {(error.strerror or '').lower()}") from None
         try:
             self._inode = os.fstat(self._file).st_ino
-            with self._understood():
-                self._connection = self._connected()
+            with self._guarded():
+                self._connection = self._connect()
                 self._prepare()
         except BaseException:
             os.close(self._file)
@@ -93,15 +94,15 @@ class DirectoryStore:
 
     @property
     def where(self) -> str:
-        """Where the store is, for people."""
+        """The store's location, for display."""
         return str(self.path.parent)
 
     def get_object(self, key: str) -> KeyValue:
-        """The object under a key."""
-        with self._understood():
-            found = self._version_and_value(key)
-        if found is not None:
-            return KeyValue(key, *found)
+        """Return the object under `key`. Raise NoSuchKey if there is none."""
+        with self._guarded():
+            stored = self._version_and_value(key)
+        if stored is not None:
+            return KeyValue(key, *stored)
         if key == GLOBAL_VERSION_KEY:
             return KeyValue(key, 0, b"")
         raise NoSuchKey(f"{self.where}: no object {key}")
@@ -112,28 +113,28 @@ class DirectoryStore:
         delete_items: Sequence[KeyVersion] = (),
         global_version: int | None = None,
     ) -> None:
-        """Write and remove objects, all or none."""
+        """Write and delete objects atomically. Raise VersionConflict if any version differs."""
         check_put(transaction_items, delete_items)
         items = list(transaction_items)
         if global_version is not None:
             items.append(KeyValue(GLOBAL_VERSION_KEY, global_version, b""))
-        with self._understood(), self._transaction():
+        with self._guarded(), self._transaction():
             fits = [self._write(item) for item in items] + [self._remove(item) for item in delete_items]
             if not all(fits):
-                raise VersionConflict(f"{self.where}: an object has another version than expected")
+                raise VersionConflict(f"{self.where}: an object does not have the expected version")
 
     def delete_object(self, item: KeyVersion) -> None:
-        """Remove an object of this version, if there is one."""
-        with self._understood(), self._transaction():
+        """Delete an object if it exists with the given version."""
+        with self._guarded(), self._transaction():
             self._remove(item)
 
     def list_key_versions(
         self, key_prefix: str = "", page_size: int = MAX_PAGE, page_token: str = ""
     ) -> Page:
-        """One page of keys, the newest first."""
+        """Return one page of keys, newest first."""
         below = int(page_token) if page_token else 2**62
         limit = min(max(page_size, 0), MAX_PAGE)
-        with self._understood():
+        with self._guarded():
             rows = self._connection.execute(
                 "SELECT sort_order, substr(key, 1, ?), version FROM object WHERE store_id = ? AND sort_order < ?"
                 " AND key <> ? AND substr(key, 1, ?) = ? ORDER BY sort_order DESC LIMIT ?",
@@ -149,15 +150,13 @@ class DirectoryStore:
         return Page(keys, str(rows[limit - 1][0]) if more else "", first)
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the database. Safe to call twice."""
         self._connection.close()
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
 
-    # Inside.
-
-    def _connected(self) -> sqlite3.Connection:
+    def _connect(self) -> sqlite3.Connection:
         uri = f"{self.path.absolute().as_uri()}?mode=rw"
         connection = sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_MS / 1000)
         connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES + 64 * 1024)
@@ -166,7 +165,7 @@ class DirectoryStore:
 
     def _prepare(self) -> None:
         try:
-            for statement in _CAREFUL:
+            for statement in _PRAGMAS:
                 self._connection.execute(f"PRAGMA {statement}")
             with self._transaction():
                 if not self._connection.execute("SELECT 1 FROM sqlite_master").fetchone():
@@ -174,33 +173,34 @@ class DirectoryStore:
                         self._connection.execute(statement)
                     self._connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
             if self._connection.execute("PRAGMA application_id").fetchone()[0] != APPLICATION_ID:
-                raise StoreDamaged(f"{self.path}: this is not a state store")
-            self._heed_layout()
+                raise StoreDamaged(f"{self.path}: not a state store")
+            self._check_layout()
             self._prepared = True
         except BaseException:
             self._connection.close()
             raise
 
-    def _heed_files(self) -> None:
-        """Look before SQLite does: it does what its files say, and anyone who has the directory writes them.
+    def _check_files(self) -> None:
+        """Reject dangerous files before SQLite opens them, since anyone with access to the directory can write
+        them.
 
-        A write-ahead log is mapped into memory, and ends the process once somebody cuts it short. A journal that is
-        one of several databases' names one file more, which SQLite removes, wherever it is.
+        SQLite maps a write-ahead log into memory, so truncating it would crash the process. A multi-database
+        journal names another file at any path, which SQLite would delete.
         """
         if os.pread(self._file, 2, _MODE_AT) not in {b"", _ROLLBACK_JOURNAL}:
-            raise StoreDamaged(f"{self.path}: this is not a state store, or it was altered")
+            raise StoreDamaged(f"{self.path}: not a state store, or it was altered")
         journal = self.path.with_name(f"{FILE_NAME}-journal")
-        if _end_of(journal, len(_OF_SEVERAL)) == _OF_SEVERAL:
+        if _end_of(journal, len(_SUPER_JOURNAL_MAGIC)) == _SUPER_JOURNAL_MAGIC:
             raise StoreDamaged(
-                f"{journal}: this is not of a state store, and names another file; move it away"
+                f"{journal}: is not a state store's journal and names another file; move it away"
             )
 
-    def _heed_layout(self) -> None:
-        """A trigger or view of somebody else's is a program of theirs, which may never end."""
+    def _check_layout(self) -> None:
+        """Raise StoreDamaged on any foreign trigger or view, which could run an attacker's endless query."""
         query = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL LIMIT 8"
-        found = [row[0] for row in self._connection.execute(query)]
-        if len(found) != len(_WHOLE_LAYOUT) or set(found) != _WHOLE_LAYOUT:
-            raise StoreDamaged(f"{self.path}: this is not a state store, or it was altered")
+        schema = [row[0] for row in self._connection.execute(query)]
+        if len(schema) != len(_WHOLE_LAYOUT) or set(schema) != _WHOLE_LAYOUT:
+            raise StoreDamaged(f"{self.path}: not a state store, or it was altered")
 
     def _version_and_value(self, key: str) -> tuple[int, bytes] | None:
         row = self._connection.execute(
@@ -209,47 +209,47 @@ class DirectoryStore:
         if row is None:
             return None
         if not isinstance(row[1], bytes):
-            raise StoreDamaged(f"{self.path}: an object is not as it was written")
+            raise StoreDamaged(f"{self.path}: an object has an invalid value")
         return self._version(row[0]), row[1]
 
-    def _key(self, found: object) -> str:
-        """A key, if it is one that we could have written: a listing holds many."""
-        # Only text comes here: to SQLite no bytes have the prefix that is asked for, not even the empty one.
-        if not isinstance(found, str) or len(found) > MAX_KEY_CHARS:
-            raise StoreDamaged(f"{self.path}: a key is none")
-        return found
+    def _key(self, value: object) -> str:
+        """Validate a listed key. The length limit bounds the memory that a long listing takes."""
+        # Only text gets here, because in SQLite a blob never matches the text prefix, even an empty one.
+        if not isinstance(value, str) or len(value) > MAX_KEY_CHARS:
+            raise StoreDamaged(f"{self.path}: an object has an invalid key")
+        return value
 
-    def _version(self, found: object) -> int:
-        """A version, if it is one: anyone who has the file may put anything in its place."""
-        if not isinstance(found, int) or not 0 <= found <= MAX_VERSION:
-            raise StoreDamaged(f"{self.path}: a version is none")
-        return found
+    def _version(self, value: object) -> int:
+        """Validate a stored version, which anyone with access to the file can replace with any value."""
+        if not isinstance(value, int) or not 0 <= value <= MAX_VERSION:
+            raise StoreDamaged(f"{self.path}: an object has an invalid version")
+        return value
 
     def _write(self, item: KeyValue) -> bool:
-        """Whether the version fits, and it was written."""
-        place = (self._store_id, item.key)
+        """Write an object if its expected version matches, and return True if it was written."""
+        primary_key = (self._store_id, item.key)
         if item.version == ANY_VERSION:
             query = (
                 "INSERT INTO object (store_id, key, version, value) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE"
             )
             query += " SET version = excluded.version, value = excluded.value"
-            done = self._connection.execute(query, (*place, FIRST_VERSION, item.value))
+            cursor = self._connection.execute(query, (*primary_key, FIRST_VERSION, item.value))
         elif item.version == 0:
             query = "INSERT INTO object (store_id, key, version, value) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING"
-            done = self._connection.execute(query, (*place, FIRST_VERSION, item.value))
+            cursor = self._connection.execute(query, (*primary_key, FIRST_VERSION, item.value))
         else:
             query = "UPDATE object SET version = version + 1, value = ? WHERE store_id = ? AND key = ? AND version = ?"
-            done = self._connection.execute(query, (item.value, *place, item.version))
-        return done.rowcount == 1
+            cursor = self._connection.execute(query, (item.value, *primary_key, item.version))
+        return cursor.rowcount == 1
 
     def _remove(self, item: KeyVersion) -> bool:
-        """Whether there was such an object, and it was removed."""
+        """Delete an object if its expected version matches, and return True if it was deleted."""
         query = "DELETE FROM object WHERE store_id = ? AND key = ? AND (? = -1 OR version = ?)"
-        done = self._connection.execute(query, (self._store_id, item.key, item.version, item.version))
-        return done.rowcount == 1
+        cursor = self._connection.execute(query, (self._store_id, item.key, item.version, item.version))
+        return cursor.rowcount == 1
 
-    def _still_there(self) -> None:
-        """A file that was removed or replaced would go on taking writes that nobody ever finds."""
+    def _check_same_file(self) -> None:
+        """Raise StoreUnavailable if the file was deleted or replaced, since later writes would silently be lost."""
         try:
             same = self.path.stat().st_ino == self._inode
         except OSError:
@@ -259,7 +259,7 @@ class DirectoryStore:
 
     @contextmanager
     def _transaction(self) -> Iterator[None]:
-        self._still_there()
+        self._check_same_file()
         self._connection.execute("BEGIN IMMEDIATE")
         try:
             yield
@@ -270,12 +270,14 @@ class DirectoryStore:
             raise
 
     @contextmanager
-    def _understood(self) -> Iterator[None]:
-        """SQLite's errors in our words: damage is told from a disk that is gone, full, or busy."""
+    def _guarded(self) -> Iterator[None]:
+        """Check the files, then translate SQLite errors: corruption into StoreDamaged, the rest into
+        StoreUnavailable.
+        """
         try:
-            self._heed_files()
+            self._check_files()
             if self._prepared:
-                self._heed_layout()
+                self._check_layout()
             yield
         except OSError as error:
             raise StoreUnavailable(f"{self.path}: {(error.strerror or '').lower()}") from None
@@ -283,17 +285,17 @@ class DirectoryStore:
             code = getattr(error, "sqlite_errorname", "") or ""
             if code.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_FORMAT")) or not code:
                 raise StoreDamaged(f"{self.path}: the state store is damaged") from None
-            raise StoreUnavailable(f"{self.path}: the disk does not let it be used ({code})") from None
+            raise StoreUnavailable(f"{self.path}: cannot access the state store ({code})") from None
 
 
 def _end_of(path: Path, size: int) -> bytes:
-    """The last bytes of a file; none where there is no such file, or not so many."""
+    """Return the last `size` bytes of a file, or b"" if the file is missing or shorter."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
     except FileNotFoundError:
         return b""
     try:
-        whole = os.fstat(descriptor).st_size
-        return os.pread(descriptor, size, whole - size) if whole >= size else b""
+        file_size = os.fstat(descriptor).st_size
+        return os.pread(descriptor, size, file_size - size) if file_size >= size else b""
     finally:
         os.close(descriptor)

@@ -1,4 +1,4 @@
-"""What is on its way from the node's loop to the thread of its mirror: bounded, and never waited for by the loop."""
+"""The bounded queue of records from the node's loop to the mirror thread. It never blocks the loop."""
 
 from __future__ import annotations
 
@@ -13,28 +13,28 @@ from cluster.state_store.batches import record_size
 __all__ = ["RecordLog", "Feed"]
 
 QUEUE_BYTES = 2 * 1024 * 1024
-"""How much may be on its way; what does not fit stays on the disk until there is room."""
+"""The size limit of the queue. Records that do not fit are read from disk later."""
 
 PIECE_BYTES = 256 * 1024
-"""How much is read from the disk at a time, on behalf of the mirror; a larger record is read alone."""
+"""The number of bytes read from disk at a time to refill the queue. A larger record is read alone."""
 
 
 class RecordLog(Protocol):
-    """The chain of records on the disk (`cluster.storage.store`)."""
+    """The local record log (`cluster.storage.store`)."""
 
     @property
     def head(self) -> Head:
-        """Where it stands."""
+        """The current log head."""
 
     def hash_at(self, height: int) -> bytes:
-        """The hash that it had when it held so many records."""
+        """Return the log's hash after `height` records."""
 
     def read(self, first: int = 0) -> Iterator[Record]:
-        """Its records from a height on."""
+        """Return the records from height `first` on."""
 
 
 class Feed:
-    """Records in order, put in by the loop and taken out by the thread."""
+    """A queue of consecutive records, filled by the node's loop and drained by the mirror thread."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -44,30 +44,33 @@ class Feed:
         self._finished = False
 
     def start_at(self, height: int) -> None:
-        """From now on records are wanted, from this height on; called once, by the loop."""
+        """Start accepting records at `height`. The loop calls this once."""
         self._next = height
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """Put in what was just committed at `height`, if everything before it went in and there is room."""
-        if self._next == height and self._has_room:
+        """Queue records just committed at `height`, if all earlier records were queued and there is space."""
+        if self._next == height and self._has_space:
             self._put(records)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Put in one piece of what did not go in when it was committed; whether there was any, and room for it."""
-        if self._next is None or self._next >= chain.head.height or not self._has_room:
+        """Queue one chunk of the backlog from disk. Return False if there is no backlog or no space."""
+        if self._next is None or self._next >= chain.head.height or not self._has_space:
             return False
-        piece: list[Record] = []
+        chunk: list[Record] = []
         size = 0
         for record in chain.read(self._next):
-            if piece and size + record_size(record) > PIECE_BYTES:
+            if chunk and size + record_size(record) > PIECE_BYTES:
                 break
-            piece.append(record)
+            chunk.append(record)
             size += record_size(record)
-        self._put(piece)
+        self._put(chunk)
         return True
 
     def take(self, most_bytes: int, wait_s: float) -> tuple[Record, ...]:
-        """At least one record and at most so many bytes, if they come in time; none otherwise."""
+        """Wait up to `wait_s` for records, and return at most `most_bytes` of them.
+
+        The first record is returned even if it is larger. The result is empty after a timeout.
+        """
         with self._changed:
             self._changed.wait_for(lambda: self._records or self._finished, wait_s)
             taken: list[Record] = []
@@ -80,23 +83,23 @@ class Feed:
             return tuple(taken)
 
     def finish(self) -> None:
-        """Nothing more comes: a caller that waits goes on with what there is."""
+        """Signal that no more records will be queued, and wake a waiting `take`."""
         with self._changed:
             self._finished = True
             self._changed.notify()
 
     @property
     def finished(self) -> bool:
-        """Whether nothing more comes and everything was taken."""
+        """True if `finish` was called and the queue is empty."""
         with self._changed:
             return self._finished and not self._records
 
     @property
-    def _has_room(self) -> bool:
+    def _has_space(self) -> bool:
         return self._bytes < QUEUE_BYTES
 
     def _put(self, records: Sequence[Record]) -> None:
-        assert self._next is not None  # only then is anything put in
+        assert self._next is not None  # records are queued only after `start_at`
         self._next += len(records)
         with self._changed:
             self._records.extend(records)

@@ -1,4 +1,4 @@
-"""What can be wrong between a node's disk and its state store, each by its own name, and how it is told."""
+"""The possible inconsistencies between a node's record log and its state store, and how each is detected."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ __all__ = ["Code", "Empty", "Finding", "Seen", "StoreFault", "judge"]
 
 
 class Code(Enum):
-    """The names of findings; they are stable, for programs."""
+    """The stable, machine-readable codes of findings."""
 
     STALE = "store-stale"
     AHEAD = "store-ahead"
@@ -24,36 +24,36 @@ class Code(Enum):
     DAMAGED = "store-damaged"
 
 
-_TO_DO = {
-    Code.STALE: "it was put back to an earlier state; `assent store renew` writes it anew from this disk",
-    Code.AHEAD: "this disk is an older copy, and must not sign; `assent recover --from-store` brings the newest back",
-    Code.MIXED: "what it holds does not belong together; `assent store renew` writes it anew from this disk",
-    Code.FORKED: "another copy of this node wrote there; stop that one for good, and see which of the two is right",
-    Code.SWAPPED: "it is not this node's; see that url, path and store_id are right",
-    Code.EMPTY: "what was written is gone; is it the right one? `assent store renew` writes it anew from this disk",
-    Code.DAMAGED: "what it holds cannot be used; `assent store renew` writes it anew from this disk",
+_ADVICE = {
+    Code.STALE: "the store was rolled back; run `assent store renew` to rewrite it from this disk",
+    Code.AHEAD: "this disk is an older copy and must not sign; restore the newest with `assent recover --from-store`",
+    Code.MIXED: "its objects are inconsistent; run `assent store renew` to rewrite it from this disk",
+    Code.FORKED: "another copy of this node wrote to it; stop that copy permanently, and find out which is correct",
+    Code.SWAPPED: "the store is not this node's; check url, path and store_id",
+    Code.EMPTY: "its data is gone; if it is the right store, run `assent store renew` to rewrite it from this disk",
+    Code.DAMAGED: "its data is unusable; run `assent store renew` to rewrite it from this disk",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing that is wrong: its name, and what was seen."""
+    """A problem with a state store: its code and a description of what was observed."""
 
     code: Code
     text: str
 
     @property
     def fatal(self) -> bool:
-        """Whether it says that this node must not sign, and not only that its store is bad."""
+        """True if the node must stop signing. Other findings mean only that the store is bad."""
         return self.code in {Code.AHEAD, Code.FORKED}
 
     def line(self, where: str) -> str:
-        """The finding in one line, with what to do."""
-        return f"{self.code.value}: state store {where}: {self.text}; {_TO_DO[self.code]}"
+        """Return a one-line message with the code, the store's location, the problem and advice."""
+        return f"{self.code.value}: state store {where}: {self.text}; {_ADVICE[self.code]}"
 
 
 class StoreFault(Exception):
-    """A state store shows something that is wrong in itself."""
+    """A state store's contents are invalid. `finding` describes the problem."""
 
     def __init__(self, code: Code, text: str) -> None:
         super().__init__(text)
@@ -62,15 +62,15 @@ class StoreFault(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Empty:
-    """The store holds nothing of anybody."""
+    """The observation that a store's keyspace contains no objects."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a store shows of a node: its newest head, under which version, and whether the node's head lies on it.
+    """The observed state of a non-empty store: its cluster, its log head, and the version of its head object.
 
-    `through` is the hash that the store's chain has at the height from which the node was looking, as far as the
-    store goes; the node's own where it does not go so far.
+    `through` is the hash of the store's log at the node's own height. If the store's log is not longer than the
+    node's, it is the node's own hash.
     """
 
     cluster_id: bytes
@@ -82,31 +82,33 @@ class Seen:
 def judge(
     seen: Seen | Empty, start: Head, hash_at: Callable[[int], bytes], mark: Mark, cluster_id: bytes
 ) -> Finding | None:
-    """Compare what a store shows with the disk; None when they fit.
+    """Compare a store with the local record log. Return the problem, or None if they are consistent.
 
     Args:
-        seen: the store.
-        start: the chain on the disk when the store was looked at.
-        hash_at: the hash that the chain on the disk has at a height up to that.
-        mark: how far the store had confirmed before.
-        cluster_id: the cluster's, by the roster.
+        seen: the observed state of the store.
+        start: the local log head at the time of the observation.
+        hash_at: returns the local log's hash at any height up to `start`.
+        mark: the position that the store last confirmed.
+        cluster_id: the cluster id in the roster.
     """
     if isinstance(seen, Empty):
         return Finding(Code.EMPTY, f"it held {mark.head.height} records and is empty") if mark.known else None
     if seen.cluster_id != cluster_id:
         return Finding(Code.SWAPPED, "it holds the records of another cluster")
     if max(seen.head.height, mark.head.height) > start.height:
-        return _beyond(seen, start, mark)
+        return _longer_than_local(seen, start, mark)
     if hash_at(seen.head.height) != seen.head.hash:
-        return Finding(Code.FORKED, f"its first {seen.head.height} records are not those of this disk")
+        return Finding(Code.FORKED, f"its first {seen.head.height} records differ from the local record log")
     if (seen.head.height, seen.head_version) < (mark.head.height, mark.head_version):
-        had, has = mark.head.height, seen.head.height
-        return Finding(Code.STALE, f"it had {had} records and now has {has}")
+        confirmed, stored = mark.head.height, seen.head.height
+        return Finding(Code.STALE, f"it had {confirmed} records and now has {stored}")
     return None
 
 
-def _beyond(seen: Seen, start: Head, mark: Mark) -> Finding:
+def _longer_than_local(seen: Seen, start: Head, mark: Mark) -> Finding:
     if seen.head.height > start.height and seen.through != start.hash:
-        return Finding(Code.FORKED, f"its chain parts from that of this disk before record {start.height}")
-    most = max(seen.head.height, mark.head.height)
-    return Finding(Code.AHEAD, f"it confirmed {most} records and this disk has {start.height}")
+        return Finding(
+            Code.FORKED, f"its records diverge from the local record log before record {start.height}"
+        )
+    height = max(seen.head.height, mark.head.height)
+    return Finding(Code.AHEAD, f"it confirmed {height} records, but this disk has {start.height}")

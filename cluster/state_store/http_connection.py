@@ -1,6 +1,7 @@
-"""One line to an HTTP server that may be anybody's: verified TLS, one deadline for all, and bounded bytes.
+"""A connection to an untrusted HTTP server, with verified TLS, one deadline per request and bounded replies.
 
-No redirect is followed and no proxy of the environment is used: what answers is whom the owner named.
+Redirects and proxy environment variables are ignored, so only the server that the owner configured is
+contacted.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ from cluster.state_store.protocol import StoreUnavailable
 __all__ = ["HttpConnection"]
 
 HEADER_BYTES = 32 * 1024
-"""What a reply's header may add to its body."""
+"""The bytes allowed for a reply's headers, in addition to its body."""
 
 PIECE_BYTES = 64 * 1024
 
 SLOWEST_BYTES_S = 32 * 1024
-"""A request has so much more time the larger it is: a home's line takes minutes for what a store may hold."""
+"""The slowest upload rate allowed for. The deadline grows with the request, as a home uplink may need minutes."""
 
 
 class HttpConnection:
-    """Says one thing at a time; after anything unexpected it hangs up, and dials anew for the next."""
+    """An HTTP client for one request at a time. After any error it disconnects, and reconnects for the next request."""
 
     def __init__(
         self,
@@ -40,41 +41,47 @@ class HttpConnection:
         ca_file: Path | None = None,
         connect: Callable[[str, int, float], socket.socket] | None = None,
     ) -> None:
-        """Nothing is dialled yet; ConfigError when the file of authorities cannot be read.
+        """Prepare a connection without connecting. Raise ConfigError if `ca_file` cannot be read.
 
         `connect` takes host, port and timeout and opens the TCP connection, for example through a SOCKS proxy.
         """
         self._connect = connect
         self.address = address
         self._timeout_s = timeout_s
-        self._line: http.client.HTTPConnection | None = None
+        self._connection: http.client.HTTPConnection | None = None
         self._tls: ssl.SSLContext | None = None
         if address.secure:
             try:
                 self._tls = ssl.create_default_context(cafile=None if ca_file is None else str(ca_file))
             except (OSError, ssl.SSLError) as error:
-                raise ConfigError(f"{ca_file}: no certificates can be read from it ({error})") from None
+                raise ConfigError(
+                    f"{ca_file}: cannot read CA certificates from this file ({error})", code="invalid-ca-file"
+                ) from None
             self._tls.minimum_version = ssl.TLSVersion.TLSv1_2
 
     def post(self, path: str, body: bytes, headers: Mapping[str, str], max_reply: int) -> tuple[int, bytes]:
-        """The status and body of the reply; StoreUnavailable when there is none in time, or it is too large."""
+        """Send a POST request and return the status and body.
+
+        Raise StoreUnavailable if the request fails or times out, or the body exceeds `max_reply` bytes.
+        """
         return self._request("POST", path, body, headers, max_reply)
 
     def get(self, path: str, max_reply: int) -> tuple[int, bytes]:
-        """Send a GET request; returns and raises as `post`."""
+        """Send a GET request and return the status and body. Raise like `post`."""
         return self._request("GET", path, None, {}, max_reply)
 
     def _request(
         self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], max_reply: int
     ) -> tuple[int, bytes]:
-        again = self._line is not None
+        is_reused = self._connection is not None
         deadline = time.monotonic() + self._timeout_s + len(body or b"") / SLOWEST_BYTES_S
         try:
             try:
                 return self._exchange(method, path, body, headers, max_reply, deadline)
             except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
-                # A server closes a line that was idle; that this one is tried twice is harmless: versions tell.
-                if not again:
+                # Servers close idle connections. A retry is safe because object versions detect a repeated
+                # write.
+                if not is_reused:
                     raise
                 self.close()
                 return self._exchange(method, path, body, headers, max_reply, deadline)
@@ -94,53 +101,53 @@ class HttpConnection:
         max_reply: int,
         deadline: float,
     ) -> tuple[int, bytes]:
-        line = self._line if self._line is not None else self._connected(deadline)
-        assert line.sock is not None  # it was dialled
-        line.sock.settimeout(max(0.001, deadline - time.monotonic()))
-        line.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
-        line.request(method, self.address.path + path, body=body, headers=dict(headers))
-        reply = line.getresponse()
+        connection = self._connection if self._connection is not None else self._open(deadline)
+        assert connection.sock is not None  # it is connected
+        connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
+        connection.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
+        connection.request(method, self.address.path + path, body=body, headers=dict(headers))
+        reply = connection.getresponse()
         try:
-            data = _whole(reply, max_reply)
+            data = _read_body(reply, max_reply)
         finally:
             reply.close()
         if reply.will_close:
             self.close()
         return reply.status, data
 
-    def _connected(self, deadline: float) -> http.client.HTTPConnection:
+    def _open(self, deadline: float) -> http.client.HTTPConnection:
         timeout = max(0.001, deadline - time.monotonic())
         if self._tls is None:
-            line = http.client.HTTPConnection(self.address.host, self.address.port, timeout=timeout)
+            connection = http.client.HTTPConnection(self.address.host, self.address.port, timeout=timeout)
         else:
-            line = http.client.HTTPSConnection(
+            connection = http.client.HTTPSConnection(
                 self.address.host, self.address.port, timeout=timeout, context=self._tls
             )
-        self._line = line
+        self._connection = connection
         if self._connect is None:
-            line.connect()
-            return line
-        line.auto_open = 0  # http.client must never connect by itself: it would resolve the name
-        line.sock = self._connect(self.address.host, self.address.port, timeout)
-        line.sock.settimeout(max(0.001, deadline - time.monotonic()))
+            connection.connect()
+            return connection
+        connection.auto_open = 0  # http.client must never connect by itself: it would resolve the name
+        connection.sock = self._connect(self.address.host, self.address.port, timeout)
+        connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
         if self._tls is not None:
-            line.sock = self._tls.wrap_socket(line.sock, server_hostname=self.address.host)
-        return line
+            connection.sock = self._tls.wrap_socket(connection.sock, server_hostname=self.address.host)
+        return connection
 
     def close(self) -> None:
-        """Hang up."""
-        line, self._line = self._line, None
-        if line is not None:
+        """Close the connection, if it is open."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
             with suppress(OSError):
-                line.close()
+                connection.close()
 
 
-def _whole(reply: http.client.HTTPResponse, max_bytes: int) -> bytes:
+def _read_body(reply: http.client.HTTPResponse, max_bytes: int) -> bytes:
     if reply.length is not None and reply.length > max_bytes:
         raise OSError(f"the reply is larger than {max_bytes} bytes")
     data = bytearray()
-    while piece := reply.read(PIECE_BYTES):
-        data += piece
+    while chunk := reply.read(PIECE_BYTES):
+        data += chunk
         if len(data) > max_bytes:
             raise OSError(f"the reply is larger than {max_bytes} bytes")
     if reply.length:
@@ -148,20 +155,20 @@ def _whole(reply: http.client.HTTPResponse, max_bytes: int) -> bytes:
     return bytes(data)
 
 
-def _bounded_reply(deadline: float, most: int) -> type[http.client.HTTPResponse]:
-    """The class of a reply that is read through `_Bounded`, whatever lengths and chunks it claims to have."""
+def _bounded_reply(deadline: float, max_bytes: int) -> type[http.client.HTTPResponse]:
+    """Return a response class that reads through `_Bounded`, whatever lengths and chunks the server declares."""
 
     class Reply(http.client.HTTPResponse):
         def __init__(self, sock: socket.socket, method: str | None = None) -> None:
             super().__init__(sock, method=method)
             self.fp.close()
-            self.fp = io.BufferedReader(_Bounded(sock, deadline, most), PIECE_BYTES)
+            self.fp = io.BufferedReader(_Bounded(sock, deadline, max_bytes), PIECE_BYTES)
 
     return Reply
 
 
 class _Bounded(io.RawIOBase):
-    """A socket for reading, up to a moment and a number of bytes."""
+    """A socket reader with a deadline and a byte limit."""
 
     def __init__(self, sock: socket.socket, deadline: float, most: int) -> None:
         self._sock = sock
@@ -195,7 +202,7 @@ def _reason(error: Exception) -> str:
     if isinstance(error, TimeoutError):
         return "it did not answer in time"
     if isinstance(error, http.client.HTTPException):
-        return "what it answers is no HTTP"
+        return "its reply is not valid HTTP"
     if isinstance(error, ConnectionRefusedError):
-        return "nobody listens there"
+        return "connection refused; is the server running?"
     return (getattr(error, "strerror", "") or str(error) or type(error).__name__).lower()

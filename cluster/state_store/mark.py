@@ -1,7 +1,8 @@
-"""The note of how far a state store has confirmed: what it can no longer deny.
+"""The mark: a local record of the position that a state store last confirmed, used to detect a store's
+rollback.
 
-Written after each confirmation and not synced, as the note of the database's own head is: it may lag behind after a
-loss of power, but never runs ahead.
+Like the witness file, it is written after each confirmation but not synced. After a power failure it may lag
+behind, but it is never ahead.
 """
 
 from __future__ import annotations
@@ -22,19 +23,19 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """The head that a store confirmed last, and the version of its head object; version 0: nothing yet."""
+    """The log head that a store last confirmed, and the version of its head object (0 if nothing was confirmed)."""
 
     head_version: int = 0
     head: Head = _START
 
     @property
     def known(self) -> bool:
-        """Whether a store has confirmed anything."""
+        """True if the store has confirmed at least one write."""
         return self.head_version > 0
 
 
 def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
-    """The note's bytes, for the store that this tag (16 bytes) names."""
+    """Serialize a mark for the store with the 16-byte `owner_tag`."""
     body = (
         owner_tag
         + mark.head_version.to_bytes(8, "big")
@@ -45,7 +46,7 @@ def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
 
 
 def decode_mark(data: bytes, owner_tag: bytes) -> Mark:
-    """The note; nothing yet where it is not whole or was about another store."""
+    """Parse a mark. Return an empty mark if the data is corrupt or belongs to another store."""
     body, check = data[:_BODY], data[_BODY:]
     if len(data) != MARK_BYTES or check != _checksum(body) or body[:16] != owner_tag:
         return Mark()

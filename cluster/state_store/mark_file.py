@@ -1,4 +1,4 @@
-"""The note of `cluster.state_store.mark`, as a file beside the database."""
+"""Stores the mark (`cluster.state_store.mark`) in a file next to the database."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ MARK_NAME = "state-store.mark"
 
 
 class MarkFile:
-    """The note about one store, by the tag (16 bytes) that stands on all of its objects."""
+    """The mark file for one store, identified by the 16-byte owner tag on its objects."""
 
     def __init__(self, directory: Path, owner_tag: bytes) -> None:
-        """Nothing is read yet; `directory` is the node's own."""
+        """Set the path inside the node's data directory. No file is accessed."""
         self.path = directory / MARK_NAME
         self._tag = owner_tag
 
     def read(self) -> Mark:
-        """How far the store has confirmed; nothing where there is no whole note about it."""
+        """Return the stored mark, or an empty mark if the file is missing, corrupt or for another store."""
         try:
             with self.path.open("rb") as file:
                 return decode_mark(file.read(MARK_BYTES + 1), self._tag)
@@ -32,7 +32,7 @@ class MarkFile:
             raise StateError(f"{self.path}: {(error.strerror or '').lower()}") from None
 
     def write(self, mark: Mark) -> None:
-        """Note it; OSError if the disk refuses."""
+        """Store the mark. Raise OSError if the write fails."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
         descriptor = os.open(self.path, flags, 0o600)
         try:
@@ -41,5 +41,5 @@ class MarkFile:
             os.close(descriptor)
 
     def forget(self) -> None:
-        """The store has confirmed nothing any more: it is written anew."""
+        """Delete the mark, before the store is rewritten from scratch."""
         self.path.unlink(missing_ok=True)

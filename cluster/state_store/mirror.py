@@ -1,8 +1,8 @@
-"""The mirror: a thread that takes what was committed to the state store, and the node's side of it.
+"""The mirror: a thread that copies committed records to the state store, and the node's interface to it.
 
-The node's loop calls `offer`, `attend` and `fill`, none of which waits for the store. The thread looks at the store,
-waits until the loop has judged what it saw, and then writes: one write at a time, said again until it is known what
-became of it.
+The node's loop calls `offer`, `attend` and `fill`, which never wait for the store. The thread reads the store's
+head and waits until the loop has compared it with the local log. It then sends one write at a time, and retries
+each until its outcome is known.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ from cluster.state_store.writing import Attempt, Writer
 __all__ = ["Mirror", "NoMirror", "Patience"]
 
 WRITE_BYTES = 512 * 1024
-"""How much one write takes at most; a larger record goes alone."""
+"""The maximum size of one write. A larger record is written alone."""
 
 FLUSH_S = 3.0
-"""How long the end of a node waits for what is still on its way."""
+"""How long a node that is shutting down waits for queued records to be written."""
 
 
 @dataclass(frozen=True, slots=True)
 class Patience:
-    """How long the thread waits after a failure, at first and at most."""
+    """The initial and maximum delay before the thread retries after a failure."""
 
     first_s: float = 1.0
     most_s: float = 60.0
@@ -44,7 +44,7 @@ class Patience:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """What the thread last had to say: one value, replaced whole, so that the loop reads it without a lock."""
+    """The thread's latest status. It is replaced as a whole, so the loop can read it without a lock."""
 
     confirmed: Mark
     phase: StoreState = StoreState.LOOKING
@@ -54,25 +54,25 @@ class _State:
 
 
 class NoMirror:
-    """A node without a state store."""
+    """The stand-in for `Mirror` on a node without a state store."""
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """Nothing goes anywhere."""
+        """Do nothing."""
 
     def attend(self, chain: RecordLog) -> None:
-        """Nothing is looked at."""
+        """Do nothing."""
 
     def fill(self, chain: RecordLog) -> bool:
-        """Nothing is read."""
+        """Return False, as there is no backlog."""
         return False
 
     def facts(self, height: int) -> dict[str, object] | None:
-        """Nothing is to be said of it."""
+        """Return None, as there is no status to report."""
         return None
 
 
 class Mirror:
-    """A node's state store, followed."""
+    """Copies a node's record log to its state store in the background."""
 
     def __init__(
         self,
@@ -85,16 +85,16 @@ class Mirror:
         tell: Callable[[str], None] = lambda text: None,
         patience: Patience | None = None,
     ) -> None:
-        """Nothing happens before `begin`.
+        """Set up the mirror. The thread starts in `begin`.
 
         Args:
-            opens: makes the line to the store; called by the thread, again after each failure.
-            where: where the store is, for people.
-            writer: seals what goes there.
-            start: the chain on the disk as it is now.
-            marks: where it is noted how far the store has confirmed.
-            tell: is told when it cannot be reached any more, when it can again, and what is wrong with it.
-            patience: how long to wait after a failure.
+            opens: connects to the store. The thread calls it again after each failure.
+            where: the store's location, for display.
+            writer: encrypts the objects to write.
+            start: the current local log head.
+            marks: stores the position that the store last confirmed.
+            tell: receives a message when the store becomes unreachable, recovers, or has a finding.
+            patience: the retry delays.
         """
         self._opens = opens
         self._where = where
@@ -102,7 +102,7 @@ class Mirror:
         self._start = start
         self._marks = marks
         self._tell = tell
-        self._told = ""
+        self._reported = ""
         self._patience = patience or Patience()
         self._feed = Feed()
         self._state = _State(marks.read())
@@ -114,10 +114,13 @@ class Mirror:
         self._attempt: Attempt | None = None
         self._thread = threading.Thread(target=self._run, name="state-store", daemon=True)
 
-    # The loop's side.
+    # Called by the node's loop.
 
     def begin(self, chain: RecordLog, bound_s: float) -> None:
-        """Start, and wait for the first look, but no longer than this; StateError for whatever it finds."""
+        """Start the thread and wait up to `bound_s` for its first read of the store.
+
+        Raise StateError on any finding.
+        """
         self._thread.start()
         self._looked.wait(bound_s)
         self.attend(chain)
@@ -127,27 +130,30 @@ class Mirror:
             raise StateError(finding.line(self._where))
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """These records were committed when the chain held `height`."""
+        """Queue records that were just committed at `height`."""
         self._feed.offer(records, height)
 
     def attend(self, chain: RecordLog) -> None:
-        """Judge what the thread saw, once; StateError when it says that this node must not sign."""
+        """Evaluate the thread's first read, report changes and refill the queue.
+
+        Raise StateError if a finding means that this node must not sign.
+        """
         if self._looked.is_set() and not self._judged.is_set():
             self._decide(chain)
         finding = self._state.finding
         if finding is not None and finding.fatal:
             raise StateError(finding.line(self._where))
-        self._tell_news()
+        self._report_changes()
         self._feed.fill(chain)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Read one piece of what has to follow; whether there was any, and room for it."""
+        """Queue one chunk of the backlog from disk. Return False if there is no backlog or no space."""
         return self._feed.fill(chain)
 
     def facts(self, height: int) -> dict[str, object] | None:
-        """How it stands, for `assent status`: how far the store has confirmed a chain of this height."""
+        """Return the mirror's status for `assent status`, given the height of the local log."""
         state = self._state
-        found = state.finding
+        finding = state.finding
         return {
             "where": self._where,
             "store_id": self._writer.sealer.store_id,
@@ -156,28 +162,30 @@ class Mirror:
             "behind": height - state.confirmed.head.height,
             "trouble": state.trouble,
             "trouble_since_ms": state.trouble_ms,
-            "finding": None if found is None else {"code": found.code.value, "text": found.line(self._where)},
+            "finding": None
+            if finding is None
+            else {"code": finding.code.value, "text": finding.line(self._where)},
         }
 
     def close(self, flush_s: float = FLUSH_S) -> None:
-        """End the thread, after what is on its way has gone if that is soon."""
+        """Stop the thread, after waiting up to `flush_s` for queued records to be written."""
         self._feed.finish()
         self._judged.set()
         if self._thread.is_alive():
             self._thread.join(flush_s)
         self._stopping.set()
 
-    def _tell_news(self) -> None:
-        """Say once what is new: trouble, its end, or a finding."""
+    def _report_changes(self) -> None:
+        """Report a new failure, a recovery or a new finding, once each."""
         state = self._state
-        news = state.trouble if state.finding is None else state.finding.line(self._where)
-        if bool(news) != bool(self._told) or (state.finding is not None and news != self._told):
-            self._tell(news or f"state store {self._where}: it confirms again")
-        self._told = news
+        problem = state.trouble if state.finding is None else state.finding.line(self._where)
+        if bool(problem) != bool(self._reported) or (state.finding is not None and problem != self._reported):
+            self._tell(problem or f"state store {self._where}: writes are confirmed again")
+        self._reported = problem
 
     def _decide(self, chain: RecordLog) -> None:
         seen = self._seen
-        assert seen is not None  # it was looked
+        assert seen is not None  # the thread sets it before `_looked`
         mark = self._state.confirmed
         finding = (
             seen
@@ -191,7 +199,7 @@ class Mirror:
             self._feed.start_at(self._position.end.height)
         self._judged.set()
 
-    # The thread's side.
+    # Run by the mirror thread.
 
     def _run(self) -> None:
         wait_s = self._patience.first_s / 2
@@ -202,16 +210,17 @@ class Mirror:
                     self._serve(store)
                 return
             except StoreFault as fault:
-                self._found(fault.finding)
+                self._report_finding(fault.finding)
                 return
             except StoreDamaged as damaged:
-                self._found(Finding(Code.DAMAGED, str(damaged)))
+                self._report_finding(Finding(Code.DAMAGED, str(damaged)))
                 return
             except ClusterError as error:
-                self._trouble(str(error))
+                self._record_failure(str(error))
             except Exception as error:
-                # A bug here must not pass for a store that follows, and its text may hold anything.
-                self._trouble(f"bug: {type(error).__name__}")
+                # A bug must show as a failure, not as a healthy store. Omit its message, which could contain
+                # secrets.
+                self._record_failure(f"bug: {type(error).__name__}")
             if self._feed.finished:
                 return
             moved = self._state.confirmed != before
@@ -231,20 +240,20 @@ class Mirror:
             self._write(store)
 
     def _prepare(self) -> bool:
-        """Make the next write of what has come; whether anything has."""
+        """Build the next write from the queued records. Return False if there are none."""
         records = self._feed.take(WRITE_BYTES, wait_s=1.0)
         if records:
             self._attempt = self._writer.attempt(self._position, records, time.time_ns() // 1_000_000)
         return bool(records)
 
     def _write(self, store: StateStore) -> None:
-        """Say the write that is open, until it is known what became of it."""
+        """Send the pending write. It stays pending, and is retried, until its outcome is known."""
         attempt = self._attempt
-        assert attempt is not None  # it was prepared
+        assert attempt is not None  # set by `_prepare`
         try:
             store.put_objects(attempt.items)
         except VersionConflict:
-            # It happened before and its answer was lost, or somebody else wrote.
+            # Either an earlier try succeeded and its reply was lost, or another writer changed the store.
             self._conflict(store, attempt)
         if self._state.finding is None:
             self._attempt = None
@@ -252,29 +261,30 @@ class Mirror:
             self._confirm(attempt.position)
 
     def _conflict(self, store: StateStore, attempt: Attempt) -> None:
-        seen, there = look(store, self._writer.sealer, attempt.position.end)
-        mine = attempt.position
-        if there == mine:
+        seen, actual = look(store, self._writer.sealer, attempt.position.end)
+        expected = attempt.position
+        if actual == expected:
             return
         if isinstance(seen, Empty):
             finding = Finding(Code.EMPTY, f"it held {self._position.end.height} records and is empty")
-        elif there == self._position:
-            finding = Finding(Code.MIXED, "it holds batches that its head object does not know of")
-        elif there.head_version > self._position.head_version or self._parts(seen, there.end, mine):
-            finding = Finding(Code.FORKED, f"somebody else wrote beside record {self._position.end.height}")
+        elif actual == self._position:
+            finding = Finding(Code.MIXED, "it holds batches that its head object does not list")
+        elif actual.head_version > self._position.head_version or self._diverges(seen, actual.end, expected):
+            finding = Finding(Code.FORKED, f"another writer changed it at record {self._position.end.height}")
         else:
-            had, has = self._position.end.height, there.end.height
-            finding = Finding(Code.STALE, f"it had {had} records and now has {has}")
+            confirmed, stored = self._position.end.height, actual.end.height
+            finding = Finding(Code.STALE, f"it had {confirmed} records and now has {stored}")
         self._halt(finding)
 
-    def _parts(self, seen: Seen, end: Head, mine: Position) -> bool:
-        """Whether the store's chain leaves this node's, as far as the write that is open knows it.
+    def _diverges(self, seen: Seen, end: Head, expected: Position) -> bool:
+        """Return True if the store's log provably diverges from this node's, judging by the pending write.
 
-        Else it is not said: a store may keep back what this node itself wrote in an earlier life, to have it stop.
+        Without proof, return False. A malicious store could replay this node's own earlier writes to make it
+        stop.
         """
-        if end.height > mine.end.height:
-            return seen.through != mine.end.hash
-        for batch in (self._position.last, mine.last):
+        if end.height > expected.end.height:
+            return seen.through != expected.end.hash
+        for batch in (self._position.last, expected.last):
             count = end.height - batch.first
             if 0 <= count <= len(batch.kept):
                 return batch.begin.after(batch.records[:count]) != end
@@ -287,14 +297,14 @@ class Mirror:
             try:
                 self._marks.write(mark)
             except OSError as error:
-                self._trouble(f"{self._marks.path}: {(error.strerror or '').lower()}")
+                self._record_failure(f"{self._marks.path}: {(error.strerror or '').lower()}")
 
-    def _trouble(self, text: str) -> None:
+    def _record_failure(self, text: str) -> None:
         since_ms = self._state.trouble_ms or time.time_ns() // 1_000_000
         self._state = replace(self._state, trouble=text, trouble_ms=since_ms)
 
-    def _found(self, finding: Finding) -> None:
-        """Something is wrong with the store: at the first look the loop is told, later it reads it from the state."""
+    def _report_finding(self, finding: Finding) -> None:
+        """Hand a finding to the loop: as the result of the first read, or afterwards through the status."""
         if self._looked.is_set():
             self._halt(finding)
         else:

@@ -1,8 +1,8 @@
-"""What a store of state is: objects under keys, each with a version, written all together or not at all.
+"""The state store interface: versioned key-value objects with atomic multi-object writes.
 
-The words and rules are those of the Versioned Storage Service (lightningdevkit/vss-server, `proto/vss.proto`). The
-version of an object rises by one with each write. A write names the version that it replaces, 0 for a new object;
-where another stands, nothing of the whole write happens.
+Terms and rules follow the Versioned Storage Service (lightningdevkit/vss-server, `proto/vss.proto`). Each write
+increments an object's version. A write names the version that it replaces, or 0 for a new object. If any
+version differs, the whole write is rejected.
 """
 
 from __future__ import annotations
@@ -36,59 +36,62 @@ __all__ = [
 ]
 
 ANY_VERSION = -1
-"""Named in place of a version, the write happens whatever stands there; what is written then has version 1."""
+"""As an expected version, makes a write unconditional. The written object then has version 1."""
 
 FIRST_VERSION = 1
-"""The version of an object once it was written for the first time."""
+"""The version of a newly created object."""
 
 GLOBAL_VERSION_KEY = "global_version"
-"""Kept by the store itself: how often it was written with a global version. Never an object of ours."""
+"""The reserved key under which the store counts the writes that specified a global version."""
 
 MAX_ITEMS = 1000
-"""How many items one write may have."""
+"""The maximum number of items in one write."""
 
 MAX_PAGE = 100
-"""How many keys one page of a listing has at most."""
+"""The maximum number of keys on one page of a listing."""
 
 MAX_KEY_CHARS = 600
-"""The longest key."""
+"""The maximum length of a key."""
 
 MAX_VALUE_BYTES = 10 * 1024 * 1024
-"""The largest value that we write or read."""
+"""The maximum size of a value that we write or read."""
 
 MAX_VERSION = 2**62
-"""No object is ever written so often: a version is 64 bits wide, and must be counted on from."""
+"""The highest version accepted. It is unreachable in practice, and can be incremented without overflowing 64 bits."""
 
 MAX_LISTED = 200_000
-"""A longer listing is not believed."""
+"""The maximum number of keys in a listing. A longer listing is rejected."""
 
 MAX_EMPTY_PAGES = 100
-"""So many pages of a listing may bring nothing new: a server leaves out its own keys after it cut the page."""
+"""The maximum number of pages without a new key.
+
+Such pages occur because a server filters its own keys after paging.
+"""
 
 
 class StoreUnavailable(PeerError):
-    """The state store cannot be reached now, or what it answers is not an answer; nothing is known about the write."""
+    """The state store is unreachable or its reply is invalid. The outcome of a write is unknown."""
 
 
 class StoreLoginRefused(AuthenticationError):
-    """The state store does not know who we are."""
+    """The state store rejected our credentials."""
 
 
 class StoreDamaged(StateError):
-    """The state store is there, and can no longer be read."""
+    """The state store exists but is corrupt."""
 
 
 class NoSuchKey(StateError):
-    """The state store says that there is no object under this key."""
+    """The state store has no object under the requested key."""
 
 
 class VersionConflict(StateError):
-    """Another version stands there than the write named; nothing of it happened."""
+    """An object's version differs from the expected one, so nothing was written."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyVersion:
-    """An object without its value: in a listing its version, in a write the version to be removed."""
+    """A key with a version: the current version in a listing, or the version to delete in a write."""
 
     key: str
     version: int
@@ -96,7 +99,7 @@ class KeyVersion:
 
 @dataclass(frozen=True, slots=True)
 class KeyValue:
-    """An object: read, with its version; to be written, with the version that it replaces."""
+    """An object. `version` is its current version when read, and the version to replace when written."""
 
     key: str
     version: int
@@ -105,7 +108,7 @@ class KeyValue:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A part of a listing; an empty token says that it is the last. Only the first tells the global version."""
+    """One page of a listing. The last page has an empty token, and only the first has the global version."""
 
     key_versions: tuple[KeyVersion, ...]
     next_page_token: str
@@ -113,14 +116,14 @@ class Page:
 
 
 class StateStore(Protocol):
-    """One keyspace of a store; every call may raise StoreUnavailable, StoreLoginRefused and StoreDamaged."""
+    """One keyspace of a state store. Every call may raise StoreUnavailable, StoreLoginRefused or StoreDamaged."""
 
     @property
     def where(self) -> str:
-        """Where the store is, for people."""
+        """The store's location, for display."""
 
     def get_object(self, key: str) -> KeyValue:
-        """The object under a key, as of the last write; NoSuchKey."""
+        """Return the latest object under `key`. Raise NoSuchKey if there is none."""
 
     def put_objects(
         self,
@@ -128,47 +131,47 @@ class StateStore(Protocol):
         delete_items: Sequence[KeyVersion] = (),
         global_version: int | None = None,
     ) -> None:
-        """Write and remove objects, all or none; VersionConflict when one of them has another version.
+        """Write and delete objects atomically. Raise VersionConflict if any version differs.
 
-        Where a `global_version` is given, it must be the store's, which rises by one with this write.
+        If `global_version` is given, it must equal the store's global version, which the write increments.
         """
 
     def delete_object(self, item: KeyVersion) -> None:
-        """Remove an object that has this version; nothing happens, and nothing is said, when there is none."""
+        """Delete an object if it exists with the given version. Otherwise do nothing."""
 
     def list_key_versions(
         self, key_prefix: str = "", page_size: int = MAX_PAGE, page_token: str = ""
     ) -> Page:
-        """One page of the keys that begin so, the newest first."""
+        """Return one page of the keys that start with `key_prefix`, newest first."""
 
     def close(self) -> None:
-        """Let go of it; harmless twice."""
+        """Close the store. Safe to call twice."""
 
 
 def check_put(transaction_items: Sequence[KeyValue], delete_items: Sequence[KeyVersion]) -> None:
-    """Raises ValueError for a write that no store takes: too many items, a key twice, a key or value out of bounds."""
+    """Raise ValueError if a write has too many items, a duplicate key, or a key or value out of bounds."""
     keys = [item.key for item in transaction_items] + [item.key for item in delete_items]
     if len(keys) > MAX_ITEMS:
-        raise ValueError(f"a write has at most {MAX_ITEMS} items")
+        raise ValueError(f"a write may have at most {MAX_ITEMS} items")
     if len(set(keys)) != len(keys):
-        raise ValueError("a write names each key once")
+        raise ValueError("a write must name each key once")
     if any(not 0 < len(key) <= MAX_KEY_CHARS or key == GLOBAL_VERSION_KEY for key in keys):
-        raise ValueError("a key is 1 to 600 characters, and not the store's own")
+        raise ValueError("a key must be 1 to 600 characters, and not the reserved global version key")
     if any(len(item.value) > MAX_VALUE_BYTES for item in transaction_items):
-        raise ValueError(f"a value is at most {MAX_VALUE_BYTES} bytes")
+        raise ValueError(f"a value may be at most {MAX_VALUE_BYTES} bytes")
 
 
 def list_all(store: StateStore, key_prefix: str = "") -> tuple[KeyVersion, ...]:
-    """All pages of a listing; StoreUnavailable when it does not end."""
-    found: dict[str, KeyVersion] = {}
+    """Return all keys that start with `key_prefix`. Raise StoreUnavailable if the listing does not end."""
+    listed: dict[str, KeyVersion] = {}
     token, empty = "", 0
     while True:
         page = store.list_key_versions(key_prefix, MAX_PAGE, token)
-        before = len(found)
-        found.update((item.key, item) for item in page.key_versions)
+        before = len(listed)
+        listed.update((item.key, item) for item in page.key_versions)
         if not page.next_page_token:
-            return tuple(found.values())
-        empty += len(found) == before
-        if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(found) > MAX_LISTED:
+            return tuple(listed.values())
+        empty += len(listed) == before
+        if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(listed) > MAX_LISTED:
             raise StoreUnavailable(f"{store.where}: its listing of keys does not end")
         token = page.next_page_token

@@ -1,4 +1,4 @@
-"""Reading a state store: every object opened, and the chain followed from its first record to the head object."""
+"""Reads a state store: decrypts its objects and verifies the hash chain from the first record to the head object."""
 
 from __future__ import annotations
 
@@ -18,89 +18,90 @@ from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 __all__ = ["Found", "look", "own_names", "read_chain"]
 
 TRIES = 5
-"""How often a head and a last batch are read that do not fit because somebody writes meanwhile."""
+"""How many times to read the head and last batch when a concurrent write makes them inconsistent."""
 
 S = TypeVar("S", bound=Struct)
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The head object of a store, and the position from which it can be written on."""
+    """A store's head object, and the position that the next write builds on."""
 
     head: StoreHead
     position: Position
 
 
 def look(store: StateStore, sealer: Sealer, start: Head) -> tuple[Seen | Empty, Position]:
-    """What a store shows to a node whose chain stands at `start`; StoreFault for what is wrong in itself."""
+    """Read a store's state for comparison with the local log head `start`. Raise StoreFault if it is invalid."""
     try:
-        found = _head_and_last(store, sealer)
+        stored = _head_and_last(store, sealer)
     except NoSuchKey:
         return _without_head(store, sealer), Position()
     through = start.hash
-    if found.head.height > start.height:
-        through = _hash_at(store, sealer, found, start.height)
-    end = found.position.end
-    return Seen(found.head.cluster_id, end, found.position.head_version, through), found.position
+    if stored.head.height > start.height:
+        through = _hash_at(store, sealer, stored, start.height)
+    end = stored.position.end
+    return Seen(stored.head.cluster_id, end, stored.position.head_version, through), stored.position
 
 
 def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None]) -> Found:
-    """Give all batches in order to `take`, each checked to follow the one before; NoSuchKey when there is no head.
+    """Pass every batch to `take` in order, verifying the hash chain. Raise NoSuchKey if there is no head
+    object.
 
-    A node may write on meanwhile: what is read is the state that the head object named.
+    The node may keep writing meanwhile. The result is the state named by the head object that was read first.
     """
-    found = _head_and_last(store, sealer)
+    stored = _head_and_last(store, sealer)
     end = Head()
-    for at in range(found.head.batches):
-        last = found.position.last
-        batch = last if at == last.index else _batch(store, sealer, at)[0]
+    for index in range(stored.head.batches):
+        last = stored.position.last
+        batch = last if index == last.index else _batch(store, sealer, index)[0]
         if batch.begin != end:
-            raise StoreFault(Code.MIXED, f"its batch {at} does not follow the one before it")
+            raise StoreFault(Code.MIXED, f"its batch {index} does not follow the one before it")
         take(batch)
         end = end.after(batch.records)
-    return found
+    return stored
 
 
 def own_names(sealer: Sealer, listed: int) -> frozenset[str]:
-    """The names that objects of this node can have in a store that lists so many."""
+    """Return every key that this node's objects could have in a store that lists `listed` keys."""
     return frozenset(sealer.name(role) for role in (HEAD_ROLE, *map(batch_role, range(listed + MAX_PAGE))))
 
 
 def _without_head(store: StateStore, sealer: Sealer) -> Empty:
-    """Nothing at all, or something that says why there is no head."""
+    """Return Empty if a store without a head object has no keys at all. Otherwise raise StoreFault."""
     keys = {item.key for item in list_all(store)}
     if not keys:
         return Empty()
     if keys & own_names(sealer, len(keys)):
-        raise StoreFault(Code.DAMAGED, "its head object is gone")
-    raise StoreFault(Code.SWAPPED, "it holds the objects of another")
+        raise StoreFault(Code.DAMAGED, "its head object is missing")
+    raise StoreFault(Code.SWAPPED, "it holds another node's objects")
 
 
 def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
     for _ in range(TRIES):
-        kept = _get(store, HEAD_ROLE, sealer)
-        head = _decoded(sealer.open(HEAD_ROLE, kept), StoreHead)
+        head_object = _get(store, HEAD_ROLE, sealer)
+        head = _decoded(sealer.open(HEAD_ROLE, head_object), StoreHead)
         if head.batches == 0:
             if (head.height, head.hash) != (0, GENESIS):
-                raise StoreFault(Code.DAMAGED, "its head object makes no sense")
-            return Found(head, Position(kept.version))
+                raise StoreFault(Code.DAMAGED, "its head object is invalid")
+            return Found(head, Position(head_object.version))
         try:
             last, version = _batch(store, sealer, head.batches - 1)
         except StoreFault:
-            if _get(store, HEAD_ROLE, sealer).version != kept.version:
+            if _get(store, HEAD_ROLE, sealer).version != head_object.version:
                 continue
             raise
         end = last.begin.after(last.records)
         if version == head.last_version and end == Head(head.height, head.hash):
-            return Found(head, Position(kept.version, version, last, end))
-        if _get(store, HEAD_ROLE, sealer).version == kept.version:
+            return Found(head, Position(head_object.version, version, last, end))
+        if _get(store, HEAD_ROLE, sealer).version == head_object.version:
             break
     raise StoreFault(Code.MIXED, "its newest batch is not the one that its head object names")
 
 
-def _hash_at(store: StateStore, sealer: Sealer, found: Found, height: int) -> bytes:
-    """The hash that the store's chain has at a height below its own: the batch is found by halving."""
-    low, high, batch = 0, found.head.batches - 1, found.position.last
+def _hash_at(store: StateStore, sealer: Sealer, stored: Found, height: int) -> bytes:
+    """Return the hash of the store's log at a height below its head, by binary search over the batches."""
+    low, high, batch = 0, stored.head.batches - 1, stored.position.last
     while low < high or batch.index != low:
         middle = (low + high + 1) // 2
         batch = _batch(store, sealer, middle)[0]
@@ -112,15 +113,15 @@ def _hash_at(store: StateStore, sealer: Sealer, found: Found, height: int) -> by
 
 
 def _batch(store: StateStore, sealer: Sealer, index: int) -> tuple[Batch, int]:
-    """A batch and its version."""
+    """Fetch and decrypt a batch, and return it with its version."""
     try:
-        kept = _get(store, batch_role(index), sealer)
+        batch_object = _get(store, batch_role(index), sealer)
     except NoSuchKey:
-        raise StoreFault(Code.DAMAGED, f"its batch {index} is gone") from None
-    batch = _decoded(sealer.open(batch_role(index), kept), Batch)
+        raise StoreFault(Code.DAMAGED, f"its batch {index} is missing") from None
+    batch = _decoded(sealer.open(batch_role(index), batch_object), Batch)
     if batch.index != index:
-        raise StoreFault(Code.MIXED, f"its batch {index} says that it is another")
-    return batch, kept.version
+        raise StoreFault(Code.MIXED, f"its batch {index} has the wrong index")
+    return batch, batch_object.version
 
 
 def _get(store: StateStore, role: bytes, sealer: Sealer) -> KeyValue:
@@ -131,8 +132,8 @@ def _get(store: StateStore, role: bytes, sealer: Sealer) -> KeyValue:
 
 
 def _decoded(data: bytes, kind: type[S]) -> S:
-    """What the node itself once wrote, so that damage here means another program."""
+    """Decode an authenticated object. A failure means that another program wrote it with this node's keys."""
     try:
         return decode(data, kind)
     except ValueError as error:
-        raise StoreFault(Code.DAMAGED, f"an object in it makes no sense ({error})") from None
+        raise StoreFault(Code.DAMAGED, f"it holds a malformed object ({error})") from None

@@ -1,4 +1,4 @@
-"""A state store written anew from a good disk: over whatever of this node lies there, never over another's."""
+"""Rewrites a state store from the local record log. Only this node's objects are replaced."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ def renew(
     at_ms: int,
     told: Callable[[int], None],
 ) -> Mark:
-    """Write all records of `chain`; the note of what the store then holds. `told` hears how far it has come.
+    """Rewrite the store with all records of `chain`, and return the new mark.
 
-    The head object comes first and says that there is nothing, and keeps its version: what an interrupted renewal
-    leaves is a store that lags.
+    `told` receives the number of records written after each write. The head object is first reset to empty,
+    with its version still increasing, so an interrupted rewrite leaves a store that merely lags.
     """
     name = writer.sealer.name(HEAD_ROLE)
     reset = writer.reset(Position(inventory.version(name)), at_ms)
     batches = [item for item in inventory.own if item.key != name]
-    most = MAX_ITEMS - 1
-    store.put_objects(reset.items, batches[:most])
-    for at in range(most, len(batches), most):
-        store.put_objects([], batches[at : at + most])
+    max_deletes = MAX_ITEMS - 1
+    store.put_objects(reset.items, batches[:max_deletes])
+    for offset in range(max_deletes, len(batches), max_deletes):
+        store.put_objects([], batches[offset : offset + max_deletes])
     position = reset.position
-    for records in _pieces(chain):
+    for records in _chunks(chain):
         attempt = writer.attempt(position, records, at_ms)
         store.put_objects(attempt.items)
         position = attempt.position
@@ -47,14 +47,14 @@ def renew(
     return Mark(position.head_version, position.end)
 
 
-def _pieces(chain: RecordLog) -> Iterator[list[Record]]:
-    piece: list[Record] = []
+def _chunks(chain: RecordLog) -> Iterator[list[Record]]:
+    chunk: list[Record] = []
     size = 0
     for record in chain.read():
-        if piece and size + record_size(record) > WRITE_BYTES:
-            yield piece
-            piece, size = [], 0
-        piece.append(record)
+        if chunk and size + record_size(record) > WRITE_BYTES:
+            yield chunk
+            chunk, size = [], 0
+        chunk.append(record)
         size += record_size(record)
-    if piece:
-        yield piece
+    if chunk:
+        yield chunk

@@ -1,7 +1,7 @@
-"""The messages of the Versioned Storage Service, as its `vss.proto` numbers them (package `vss`, proto3).
+"""The protobuf messages of the Versioned Storage Service (`vss.proto`, package `vss`, proto3).
 
-The table below is the whole of the schema that we speak; protobuf makes the classes from it when this module is
-imported, so that there is no generated file. Replies are hostile: whatever is no message is a `BadReply`.
+The classes are built from `_SCHEMA` at import time, so no generated file is needed. Replies are untrusted, and
+a malformed one raises `BadReply`.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ INVALID_REQUEST = 2
 INTERNAL_SERVER = 3
 NO_SUCH_KEY = 4
 AUTH = 5
-"""The error codes of the protocol."""
+"""The VSS error codes."""
 
 _Field = descriptor_pb2.FieldDescriptorProto
 _KEY_VALUE = ".vss.KeyValue"
 
-# Each field: number, type, and whether it is "optional", "repeated" or plain.
+# Each field has a number, a type, and a label: "optional", "repeated" or "".
 _SCHEMA: dict[str, dict[str, tuple[int, Any, str]]] = {
     "KeyValue": {
         "key": (1, _Field.TYPE_STRING, ""),
@@ -62,16 +62,16 @@ _SCHEMA: dict[str, dict[str, tuple[int, Any, str]]] = {
         "next_page_token": (2, _Field.TYPE_STRING, "optional"),
         "global_version": (3, _Field.TYPE_INT64, "optional"),
     },
-    # An enum travels as int32 does, and a number that we do not know is then no damage.
+    # An enum has the wire format of an int32. Declaring it as int32 lets unknown codes parse.
     "ErrorResponse": {"error_code": (1, _Field.TYPE_INT32, ""), "message": (2, _Field.TYPE_STRING, "")},
 }
 
 
 class BadReply(ValueError):
-    """What came is not a message of the protocol."""
+    """A reply is not a valid VSS message."""
 
 
-def _described() -> Any:
+def _file_descriptor() -> Any:
     file = descriptor_pb2.FileDescriptorProto(name="vss.proto", package="vss", syntax="proto3")
     for name, fields in _SCHEMA.items():
         message = file.message_type.add(name=name)
@@ -90,9 +90,9 @@ def _described() -> Any:
 
 
 def _classes() -> dict[str, Any]:
-    # A pool of our own: another library's messages of the same name never meet ours.
+    # Use a private pool, so that another library's messages of the same name cannot conflict.
     pool = descriptor_pool.DescriptorPool()
-    pool.Add(_described())
+    pool.Add(_file_descriptor())
     return {
         name: message_factory.GetMessageClass(pool.FindMessageTypeByName(f"vss.{name}")) for name in _SCHEMA
     }
@@ -102,8 +102,8 @@ _CLASS = _classes()
 
 
 def get_request(store_id: str, key: str) -> bytes:
-    """Ask for one object."""
-    return _written("GetObjectRequest", store_id=store_id, key=key)
+    """Encode a GetObjectRequest."""
+    return _encoded("GetObjectRequest", store_id=store_id, key=key)
 
 
 def put_request(
@@ -112,47 +112,49 @@ def put_request(
     delete_items: Sequence[KeyVersion],
     global_version: int | None,
 ) -> bytes:
-    """Write and remove objects, all or none."""
+    """Encode a PutObjectRequest, which writes and deletes objects atomically."""
     items = [{"key": i.key, "version": i.version, "value": i.value} for i in transaction_items]
-    gone = [{"key": i.key, "version": i.version} for i in delete_items]
-    more = {} if global_version is None else {"global_version": global_version}
-    return _written("PutObjectRequest", store_id=store_id, transaction_items=items, delete_items=gone, **more)
+    deleted = [{"key": i.key, "version": i.version} for i in delete_items]
+    optional = {} if global_version is None else {"global_version": global_version}
+    return _encoded(
+        "PutObjectRequest", store_id=store_id, transaction_items=items, delete_items=deleted, **optional
+    )
 
 
 def delete_request(store_id: str, item: KeyVersion) -> bytes:
-    """Remove one object."""
-    return _written(
+    """Encode a DeleteObjectRequest."""
+    return _encoded(
         "DeleteObjectRequest", store_id=store_id, key_value={"key": item.key, "version": item.version}
     )
 
 
 def list_request(store_id: str, key_prefix: str, page_size: int, page_token: str) -> bytes:
-    """Ask for one page of keys; for the first page the protocol wants no token, not an empty one."""
-    more: dict[str, str] = {"page_token": page_token} if page_token else {}
-    more |= {"key_prefix": key_prefix} if key_prefix else {}
-    return _written("ListKeyVersionsRequest", store_id=store_id, page_size=page_size, **more)
+    """Encode a ListKeyVersionsRequest. For the first page the token must be absent rather than empty."""
+    optional: dict[str, str] = {"page_token": page_token} if page_token else {}
+    optional |= {"key_prefix": key_prefix} if key_prefix else {}
+    return _encoded("ListKeyVersionsRequest", store_id=store_id, page_size=page_size, **optional)
 
 
 def read_object(reply: bytes, key: str) -> KeyValue:
-    """The object in a reply, which must be the one that was asked for."""
-    found = _parsed("GetObjectResponse", reply)
-    if not found.HasField("value") or found.value.key != key or not _is_version(found.value.version):
-        raise BadReply("not the object that was asked for")
-    return KeyValue(key, int(found.value.version), bytes(found.value.value))
+    """Decode a GetObjectResponse. Raise BadReply unless it contains the object under `key`."""
+    response = _parsed("GetObjectResponse", reply)
+    if not response.HasField("value") or response.value.key != key or not _is_version(response.value.version):
+        raise BadReply("not the requested object")
+    return KeyValue(key, int(response.value.version), bytes(response.value.value))
 
 
 def read_page(reply: bytes) -> Page:
-    """The page of keys in a reply."""
-    found = _parsed("ListKeyVersionsResponse", reply)
-    if len(found.key_versions) > MAX_PAGE:
+    """Decode and validate a ListKeyVersionsResponse. Raise BadReply if it is invalid."""
+    response = _parsed("ListKeyVersionsResponse", reply)
+    if len(response.key_versions) > MAX_PAGE:
         raise BadReply(f"more than {MAX_PAGE} keys on a page")
-    if not all(_is_version(item.version) for item in found.key_versions):
-        raise BadReply("a version that is none")
-    if any(len(item.key) > MAX_KEY_CHARS for item in found.key_versions):
-        raise BadReply("a key longer than a store takes")
-    keys = tuple(KeyVersion(str(item.key), int(item.version)) for item in found.key_versions)
-    first = int(found.global_version) if found.HasField("global_version") else None
-    return Page(keys, str(found.next_page_token), first)
+    if not all(_is_version(item.version) for item in response.key_versions):
+        raise BadReply("invalid version")
+    if any(len(item.key) > MAX_KEY_CHARS for item in response.key_versions):
+        raise BadReply(f"a key is longer than {MAX_KEY_CHARS} characters")
+    keys = tuple(KeyVersion(str(item.key), int(item.version)) for item in response.key_versions)
+    global_version = int(response.global_version) if response.HasField("global_version") else None
+    return Page(keys, str(response.next_page_token), global_version)
 
 
 def _is_version(number: int) -> bool:
@@ -160,16 +162,16 @@ def _is_version(number: int) -> bool:
 
 
 def read_error(reply: bytes) -> tuple[int, str]:
-    """The code of an error (0 when it has none), and what the server says to a person."""
-    found = _parsed("ErrorResponse", reply)
-    return int(found.error_code), str(found.message)
+    """Decode an ErrorResponse into its error code (0 if absent) and its message."""
+    response = _parsed("ErrorResponse", reply)
+    return int(response.error_code), str(response.message)
 
 
-def _written(name: str, **fields: object) -> bytes:
+def _encoded(name: str, **fields: object) -> bytes:
     try:
         return bytes(_CLASS[name](**fields).SerializeToString(deterministic=True))
     except (EncodeError, UnicodeError) as error:
-        raise ValueError(f"this cannot be said in a {name}") from error
+        raise ValueError(f"cannot encode a {name} from these values") from error
 
 
 def _parsed(name: str, data: bytes) -> Any:

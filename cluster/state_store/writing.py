@@ -1,4 +1,7 @@
-"""Writing to a state store: the last batch and the head object together, each over the version that is expected."""
+"""Builds state store writes.
+
+Each updates the changed batches and the head object atomically, with expected versions.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,12 @@ from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 __all__ = ["Attempt", "Entropy", "Writer"]
 
 Entropy = Callable[[int], bytes]
-"""So many fresh random bytes."""
+"""Returns the given number of fresh random bytes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One write: its items, and what the store holds once it happened. Said again, it stays the same."""
+    """One write, and the store's position after it. A retry sends exactly the same items."""
 
     items: tuple[KeyValue, ...]
     position: Position
@@ -28,7 +31,7 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """Seals what one node of one cluster writes."""
+    """Builds the encrypted writes of one node in one cluster."""
 
     sealer: Sealer
     cluster_id: bytes
@@ -36,13 +39,13 @@ class Writer:
     entropy: Entropy
 
     def attempt(self, position: Position, records: Sequence[Record], at_ms: int) -> Attempt:
-        """The write by which these records (one at least) follow what the store holds."""
+        """Return the write that appends `records`, which must not be empty, to a store at `position`."""
         batches, after = position.after(records)
-        items = [self._seal(batch_role(batch.index), at, encode(batch)) for batch, at in batches]
+        items = [self._seal(batch_role(batch.index), replaces, encode(batch)) for batch, replaces in batches]
         return Attempt((*items, self._head(after, position.head_version, at_ms)), after)
 
     def reset(self, position: Position, at_ms: int) -> Attempt:
-        """The write by which the store holds nothing, from which on it is written anew."""
+        """Return the write that resets the store's head to empty, as the first step of rewriting it."""
         after = Position(position.head_version + 1)
         return Attempt((self._head(after, position.head_version, at_ms),), after)
 

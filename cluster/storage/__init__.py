@@ -1,4 +1,4 @@
-"""Everything that stays on this machine: the data directory, its lock, private files, and the chain of records.
+"""Local storage: the data directory, its lock, private files and the record log.
 
-It is not a key store: what must be secret is sealed (`cluster.keys.sealed`) before it comes here.
+This package does not encrypt. Secrets are sealed (`cluster.keys.sealed`) before they are stored here.
 """

@@ -1,10 +1,10 @@
-"""The anchor: a small file, best on another disk, that says how far the record chain has come.
+"""The anchor: a small file, ideally on another disk, that stores the log head in order to detect a rollback.
 
-Rewritten whole after each commit and before a letter leaves, under a MAC whose key comes from the seed:
+It is rewritten after each commit and before any message is sent, with a MAC under a key derived from the seed:
 
-    "assent/anchor/1" (15) | lineage (4) | height (8) | head (32) | HMAC-SHA256 of all before it (32)
+    "assent/anchor/1" (15) | lineage (4) | height (8) | head (32) | HMAC-SHA256 of all preceding bytes (32)
 
-with big-endian numbers. It is nobody's secret. Anyone who puts back an old database must find this file too.
+Numbers are big-endian. The file is not secret. To hide a rollback of the database, an attacker must roll it back too.
 """
 
 from __future__ import annotations
@@ -28,21 +28,24 @@ _READ_BYTES = 4096
 
 
 def check_anchor_place(path: Path) -> None:
-    """Raises StateError unless a new anchor can lie there, in a directory where only we can write."""
+    """Raise StateError unless a new anchor can be created at `path`, in a directory that only its owner can write."""
     if path.exists():
-        raise StateError(f"{path}: this exists already; each node needs an anchor of its own")
+        raise StateError(f"{path}: already exists; each node needs its own anchor file", code="file-exists")
     try:
         mode = os.stat(path.parent).st_mode
     except OSError as error:
         raise StateError(f"{path.parent}: {(error.strerror or 'cannot be read').lower()}") from None
     if not stat.S_ISDIR(mode):
-        raise StateError(f"{path.parent}: this is not a directory")
+        raise StateError(f"{path.parent}: not a directory", code="not-a-directory")
     if mode & 0o022:
         raise StateError(
-            f"{path.parent}: others may write here, and could put back an older anchor; do `chmod go-w`"
+            f"{path.parent}: is writable by other users, who could restore an older anchor; run `chmod go-w` on it",
+            code="insecure-permissions",
         )
     if not os.access(path.parent, os.W_OK | os.X_OK):
-        raise StateError(f"{path.parent}: nothing can be written here")
+        raise StateError(
+            f"{path.parent}: is not writable; choose another directory for the anchor", code="not-writable"
+        )
 
 
 class Anchor:
@@ -51,12 +54,12 @@ class Anchor:
     __slots__ = ("_key", "path")
 
     def __init__(self, path: Path, key: bytes) -> None:
-        """Nothing is read or written; `key` (32 bytes) is `Keys.anchor_key`."""
+        """Set the path and the 32-byte MAC key (`Keys.anchor_key`). No file is accessed."""
         self.path = path
         self._key = key
 
     def read(self) -> Anchored:
-        """What it vouches for, or why it vouches for nothing: missing, damaged, or another node's."""
+        """Return the anchored log head, or a fault if the file is missing, damaged or belongs to another node."""
         if not self.path.exists():
             return Anchored(fault=f"{self.path} is missing")
         try:
@@ -65,40 +68,46 @@ class Anchor:
             return Anchored(fault=str(error))
         body, mac = raw[:-_MAC_BYTES], raw[-_MAC_BYTES:]
         if len(raw) != _SIZE or not body.startswith(_MAGIC):
-            return Anchored(fault=f"{self.path} is damaged, or no anchor")
+            return Anchored(fault=f"{self.path} is damaged or is not an anchor")
         if not hmac.compare_digest(mac, self._mac(body)):
-            return Anchored(fault=f"{self.path} is damaged, or another node's")
+            return Anchored(fault=f"{self.path} is damaged or belongs to another node")
         lineage, height, head = body[15:19], body[19:27], body[27:]
         return Anchored(Head(int.from_bytes(height, "big"), head), int.from_bytes(lineage, "big"), "")
 
     def check_file(self) -> None:
-        """Raises ConfigError for a file that is not even a damaged anchor: it would be written over."""
+        """Raise ConfigError if the path holds an unrelated file, which `write` would destroy.
+
+        A damaged anchor passes.
+        """
         try:
             size = self.path.stat().st_size
             raw = read_file(self.path, max_bytes=_READ_BYTES) if size <= _READ_BYTES else b""
         except (OSError, StateError):
-            return  # nothing that can be written over
+            return  # there is no readable file to protect
         if size != _SIZE and not (raw.startswith(_MAGIC) or (size < _SIZE and _MAGIC.startswith(raw))):
             raise ConfigError(
-                f"{self.path}: `anchor:` names this file, which is no anchor, and would write over it; name a new one"
+                f"{self.path}: `anchor:` names a file that is not an anchor and would be overwritten; "
+                "choose a new path",
+                code="not-an-anchor",
             )
 
     def write(self, head: Head, lineage: int) -> None:
-        """Say how far the chain has come; StorageFault if the disk refuses, and the process must end."""
+        """Store the log head. Raise StorageFault if the write fails, after which the process must exit."""
         try:
-            write_public(self.path, self._sealed(head, lineage))
+            write_public(self.path, self._encoded(head, lineage))
         except StateError as error:
             raise StorageFault(
-                f"the anchor cannot be written ({error}); bring its disk back, or change `anchor:` in config.yaml"
+                f"cannot write the anchor ({error}); reconnect its disk, or change `anchor:` in config.yaml",
+                code="anchor-unwritable",
             ) from None
 
     def create(self) -> None:
-        """The anchor of a chain that is still to be made; StateError if it cannot be written."""
+        """Write the anchor of an empty record log. Raise StateError on failure."""
         write_public(
-            self.path, self._sealed(Head(0, GENESIS), 0)
-        )  # no `replace=False`: a stick's FAT has no links
+            self.path, self._encoded(Head(0, GENESIS), 0)
+        )  # `replace=False` needs hard links, which FAT lacks
 
-    def _sealed(self, head: Head, lineage: int) -> bytes:
+    def _encoded(self, head: Head, lineage: int) -> bytes:
         body = _MAGIC + lineage.to_bytes(4, "big") + head.height.to_bytes(8, "big") + head.hash
         return body + self._mac(body)
 

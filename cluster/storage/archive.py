@@ -1,4 +1,4 @@
-"""The chain on the disk as a machine reads it: what a start needs of it, and the way to everything else."""
+"""A protocol machine's view of the record log: the records to replay at start-up, and indexed look-ups of the rest."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from cluster.storage.store import Store
 __all__ = ["Archive"]
 
 AT_ONCE = 256
-"""How many records are looked at between two looks at the connections: about two milliseconds' work."""
+"""The number of records indexed between two polls of the connections, about two milliseconds of work."""
 
 
 class Archive:
-    """See `cluster.records.past.Chain`."""
+    """The on-disk implementation of `cluster.records.past.RecordLog`."""
 
     def __init__(self, store: Store) -> None:
-        """Over a store that stays open longer than this. What was lost of the index is made again first."""
+        """Open the index of `store` and rebuild any missing part. The store must outlive this object."""
         self._store = store
         self._index = Index(store.path)
         upto = self._index.upto
@@ -32,29 +32,29 @@ class Archive:
         if anew:
             self._index.clear()
         while self._index.upto.height < self._store.snapshot.height:
-            self._mark(AT_ONCE * 16)
+            self._index_records(AT_ONCE * 16)
 
-    # Chain.
+    # The RecordLog interface.
 
     def standing(self) -> Iterator[Placed]:
-        """What a start reads."""
+        """Return the records to replay at start-up."""
         return self._store.standing()
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """What was marked so before the newest snapshot, the newest first."""
-        below, again = self._store.snapshot.height, True
-        while again and below:
-            again = False
+        """Yield the records before the newest snapshot that have the index key `mark`, newest first."""
+        below, retry = self._store.snapshot.height, True
+        while retry and below:
+            retry = False
             try:
                 for height in self._index.find(mark, below):
                     yield self._store.at(height)[0]
                     below = height
-            except sqlite3.DatabaseError:  # a damaged page: what was found so far stands
+            except sqlite3.DatabaseError:  # the index is corrupt: rebuild it and resume after the last result
                 self._catch_up(anew=True)
-                again = True
+                retry = True
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """The marks of all requests before the newest snapshot whose ids begin with these bytes."""
+        """Return the index keys of the requests before the newest snapshot whose ids begin with `start`."""
         below = self._store.snapshot.height
         try:
             return iter(list(self._index.starting(b"r" + start, below)))
@@ -63,25 +63,27 @@ class Archive:
             return self._index.starting(b"r" + start, below)
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
-        """Everything that was signed away from a wallet, the newest first; a long walk where there is much."""
+        """Return a wallet's `signed` records, newest first. This scans the log, so it is slow for a long history."""
         return self._store.backwards("signed", wallet_id)
 
     def hash_at(self, height: int) -> bytes:
-        """The hash that the chain had when it held so many records; empty when it never did."""
+        """Return the log's hash after `height` records, or b"" if the log is shorter."""
         return self._store.hash_at(height) if 0 <= height <= self._store.height else b""
 
-    # What is done in idle time.
+    # Idle-time work.
 
     def mark_more(self) -> bool:
-        """Note where some more records stand; whether there were any."""
+        """Index the next batch of records. Return False if the index was already complete."""
         if self._index.upto.height >= self._store.height:
             return False
-        self._mark(AT_ONCE)
+        self._index_records(AT_ONCE)
         return True
 
     @property
     def is_due(self) -> bool:
-        """Whether the next snapshot is: so much has followed the last one that a start would take twice as long."""
+        """True if a snapshot is due: the index is complete, and the records since the last one would double
+        start-up time.
+        """
         snapshot, height = self._store.snapshot, self._store.height
         return (
             height - snapshot.height >= max(EVERY, len(snapshot.standing))
@@ -89,10 +91,10 @@ class Archive:
         )
 
     def close(self) -> None:
-        """Let go of the index; the store is its opener's."""
+        """Close the index. The store stays open."""
         self._index.close()
 
-    def _mark(self, count: int) -> None:
+    def _index_records(self, count: int) -> None:
         marked, head = [], self._index.upto
         for record, after in self._store.placed(head.height, head.height + count):
             marked += [(mark, head.height) for mark in marks_of(record)]

@@ -1,4 +1,4 @@
-"""Copies of a database: one kept as it was before it is migrated, and what an interrupted attempt leaves behind."""
+"""Backs up a database before a migration, and removes the files that an interrupted attempt leaves behind."""
 
 from __future__ import annotations
 
@@ -15,29 +15,32 @@ __all__ = ["keep_copy", "remove_with_logs"]
 
 
 def keep_copy(path: Path, connection: sqlite3.Connection, version: int) -> None:
-    """Keep the database as it was beside the one about to be migrated; an earlier copy is not overwritten."""
-    kept = path.with_name(f"{path.name}.schema-{version}")
-    beside = path.with_name(f".{kept.name}.{os.getpid()}.new")
+    """Copy the database to `NAME.schema-VERSION` before migrating it. An existing copy is kept."""
+    backup = path.with_name(f"{path.name}.schema-{version}")
+    temporary = path.with_name(f".{backup.name}.{os.getpid()}.new")
     try:
-        if kept.exists():
+        if backup.exists():
             return
-        remove_with_logs(beside)
-        os.close(os.open(beside, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
-        with closing(sqlite3.connect(beside)) as target:
+        remove_with_logs(temporary)
+        os.close(os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
+        with closing(sqlite3.connect(temporary)) as target:
             connection.backup(target)
-        descriptor = os.open(beside, os.O_RDONLY)
+        descriptor = os.open(temporary, os.O_RDONLY)
         sync(descriptor)
         os.close(descriptor)
-        move(beside, kept, replace=False)
+        move(temporary, backup, replace=False)
         fsync_directory(path.parent)
     except OSError as error:
-        raise StateError(f"{kept}: cannot keep a copy before migrating ({error.strerror})") from None
+        raise StateError(
+            f"{backup}: cannot back up the database before migrating ({error.strerror})",
+            code="migration-backup-failed",
+        ) from None
     finally:
-        remove_with_logs(beside)
+        remove_with_logs(temporary)
 
 
 def remove_with_logs(path: Path) -> None:
-    """Clear away what an interrupted attempt left."""
+    """Delete a database file and its `-wal`, `-shm` and `-journal` files, if they exist."""
     for leftover in _with_logs(path):
         leftover.unlink(missing_ok=True)
 

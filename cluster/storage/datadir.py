@@ -1,4 +1,4 @@
-"""The data directory: where everything of one party on one network is, who may enter, and one process at a time."""
+"""The data directory of one party on one network: its file names, its permissions and its process lock."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from cluster.storage.files import check_private_directory, environment_path, fsy
 
 __all__ = ["DataDir", "DataDirLock"]
 
-_KNOCK_S = 0.05
-"""How often a lock that somebody else has is asked for."""
+_RETRY_S = 0.05
+"""The interval between attempts to take a lock that another process holds."""
 
 
 class DataDirLock:
-    """Held while a process works on a data directory; the system lets go of it however the process ends."""
+    """An exclusive lock on a data directory. The system releases it when the process exits, even by a crash."""
 
     __slots__ = ("_descriptor",)
 
@@ -27,7 +27,7 @@ class DataDirLock:
         self._descriptor = descriptor
 
     def release(self) -> None:
-        """Let the next process in."""
+        """Release the lock. Safe to call twice."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1
@@ -42,9 +42,10 @@ class DataDirLock:
 
 
 class DataDir:
-    """One party's directory for one network, with the names of what is in it.
+    """One party's data directory for one network, and the paths of the files in it.
 
-    `create` makes it, and only `assent init` calls that; `open` demands that it is there and private.
+    Only `assent init` calls `create`. Other commands call `open`, which requires an existing, private
+    directory.
     """
 
     __slots__ = ("network", "path", "root")
@@ -56,9 +57,10 @@ class DataDir:
 
     @classmethod
     def locate(cls, datadir: Path | None, network: str, environ: Mapping[str, str] | None = None) -> DataDir:
-        """The directory a person means: `--datadir`, else `$XDG_DATA_HOME/assent`, else `~/.local/share/assent`.
+        """Choose the data directory: `datadir` if given, else `$XDG_DATA_HOME/assent`, else
+        `~/.local/share/assent`.
 
-        Nothing is read or made. Raises ConfigError for a relative path in the environment.
+        No file is accessed. Raise ConfigError if the environment variable holds a relative path.
         """
         environ = os.environ if environ is None else environ
         if datadir is not None:
@@ -71,104 +73,114 @@ class DataDir:
         return cls(base / ".local" / "share" / "assent", network)
 
     def beside(self, role: str) -> DataDir:
-        """Where the coordinator or client of the same device lives, if it has one: below the node's directory."""
+        """Return the data directory of this device's `coordinator` or `client`, which is inside the node's."""
         return DataDir(self.root / role, self.network)
 
     @property
     def seed_file(self) -> Path:
-        """The sealed seed."""
+        """The file with the sealed seed."""
         return self.path / "seed.sealed"
 
     @property
     def database(self) -> Path:
-        """The chain of records."""
+        """The SQLite file of the record log."""
         return self.path / "records.sqlite3"
 
     @property
     def roster_file(self) -> Path:
-        """The roster in force, as exact bytes."""
+        """The file with the active roster's canonical bytes."""
         return self.path / "roster"
 
     @property
     def config_file(self) -> Path:
-        """What the owner set."""
+        """The owner's configuration file."""
         return self.path / "config.yaml"
 
     @property
     def headers_file(self) -> Path:
-        """The chain of Bitcoin's headers; it can always be had again."""
+        """The cache of Bitcoin block headers, which can be downloaded again."""
         return self.path / "headers.sqlite3"
 
     def coins_file(self, wallet_id: bytes) -> Path:
-        """What a wallet holds, its labels, and the payments that were begun."""
+        """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
 
     @property
     def shown_file(self) -> Path:
-        """The ids that a person's device has shown."""
+        """The file of request ids that an approver's device has displayed."""
         return self.path / "shown-ids"
 
     @property
     def backup_dir(self) -> Path:
-        """Recovery data and descriptors, to be copied elsewhere."""
+        """The directory of recovery data and descriptors, which the owner should copy elsewhere."""
         return self.path / "backup"
 
     @property
     def control_socket(self) -> Path:
-        """Where the owner's commands reach the running process."""
+        """The Unix socket on which the running process accepts the owner's commands."""
         return self.path / "control.sock"
 
     @property
     def lock_file(self) -> Path:
-        """Locked by the process that works here."""
+        """The file that the process using this directory locks."""
         return self.path / "lock"
 
     def create(self) -> None:
-        """Make the directory and those above it, private to its owner; StateError if something is in it."""
+        """Create the private directory and its parents. Raise StateError if it already holds a seed or a database."""
         try:
             for directory in (self.root, self.path, self.backup_dir):
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             for file in (self.seed_file, self.database):
                 if file.exists():
-                    raise StateError(f"{file}: this exists already; nothing was changed")
+                    raise StateError(f"{file}: already exists; nothing was changed", code="datadir-exists")
             check_private_directory(self.path)
             fsync_directory(self.path)
             fsync_directory(self.root)
         except OSError as error:
-            raise StateError(f"{self.path}: cannot be made ({(error.strerror or '').lower()})") from None
+            raise StateError(
+                f"{self.path}: cannot create the directory ({(error.strerror or '').lower()})",
+                code="not-writable",
+            ) from None
 
     def open(self) -> None:
-        """Raises StateError unless the directory is there and nobody else can enter it."""
+        """Raise StateError unless the directory exists and only its owner can access it."""
         if not self.path.is_dir():
             raise StateError(
-                f"{self.path}: no data directory here; `assent init` makes one, `--datadir` names another"
+                f"{self.path}: no data directory here; create one with `assent init`, or choose another "
+                "with `--datadir`",
+                code="no-datadir",
             )
         check_private_directory(self.path)
 
     def knocked_at(self) -> int:
-        """A number that changes whenever a process has to wait for the lock."""
+        """Return a number that changes whenever another process waits for the lock."""
         return self.lock_file.stat().st_mtime_ns
 
     def lock(self, patience_s: float = 0) -> DataDirLock:
-        """Keep every other process out until this one ends; StateError if one is in and stays for so long."""
+        """Lock the directory for this process.
+
+        Raise StateError if another process still holds it after `patience_s`.
+        """
         try:
             descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:
             raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
-        until = time.monotonic() + patience_s
+        deadline = time.monotonic() + patience_s
         while True:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except OSError:
-                if time.monotonic() < until:
+                if time.monotonic() < deadline:
                     os.utime(descriptor)
-                    time.sleep(_KNOCK_S)
+                    time.sleep(_RETRY_S)
                     continue
                 os.close(descriptor)
-                helps = (
-                    "wait until it has ended"
+                advice = (
+                    "wait until it has finished"
                     if patience_s
-                    else "stop it, or use `assent status` to talk to it"
+                    else "stop it, or query it with `assent status`"
                 )
-                raise StateError(f"{self.path}: another Assent process works here; {helps}") from None
+                raise StateError(
+                    f"{self.path}: is in use by another Assent process; {advice}", code="datadir-in-use"
+                ) from None
             return DataDirLock(descriptor)

@@ -1,4 +1,4 @@
-"""Files written whole or not at all, and private files that nobody else may have read."""
+"""Atomic file writes, bounded reads, and permission checks for private files."""
 
 from __future__ import annotations
 
@@ -22,34 +22,34 @@ __all__ = [
 ]
 
 MAX_FILE_BYTES = 1024 * 1024
-"""No file of ours that is read whole is larger than this."""
+"""The default size limit for a file that is read into memory."""
 
 
 def read_private(path: Path, *, max_bytes: int = MAX_FILE_BYTES) -> bytes:
-    """The bytes of a file that only its owner can read.
+    """Read a file that only its owner may access.
 
     Raises:
-        StateError: it is missing, not a plain file, too large, or others can read or write it.
+        StateError: the file is missing, not a regular file, too large, or accessible to other users.
     """
     return _read(path, max_bytes, private=True)
 
 
 def read_file(path: Path, *, max_bytes: int = MAX_FILE_BYTES) -> bytes:
-    """The bytes of a plain file with nothing secret in it; StateError if missing, no file or too large."""
+    """Read a non-secret file. Raise StateError if it is missing, not a regular file, or too large."""
     return _read(path, max_bytes, private=False)
 
 
 def write_private(path: Path, data: bytes, *, replace: bool = True) -> None:
-    """Write a file that only its owner can read, whole or not at all.
+    """Atomically write a file that only its owner can read.
 
     Raises:
-        StateError: it exists and `replace` is False, or the disk refuses.
+        StateError: the file exists and `replace` is False, or the write failed.
     """
     _write(path, data, 0o600, replace=replace)
 
 
 def create_private(path: Path) -> None:
-    """Make an empty file that only its owner can read, unless it is there; StateError when that cannot be."""
+    """Create an empty file that only its owner can read, unless it exists. Raise StateError on failure."""
     try:
         os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
     except OSError as error:
@@ -57,12 +57,12 @@ def create_private(path: Path) -> None:
 
 
 def write_public(path: Path, data: bytes, *, replace: bool = True) -> None:
-    """Write a file that anyone may read (a roster, a signed PSBT), whole or not at all; errors as `write_private`."""
+    """Atomically write a world-readable file, such as a roster or a signed PSBT. Raise like `write_private`."""
     _write(path, data, 0o644, replace=replace)
 
 
 def check_private_file(path: Path) -> None:
-    """Raises StateError unless this is a plain file of ours that nobody else can read or write."""
+    """Raise StateError unless `path` is a regular file that this user owns and no other user can access."""
     try:
         _check(path, os.stat(path), directory=False)
     except OSError as error:
@@ -70,7 +70,7 @@ def check_private_file(path: Path) -> None:
 
 
 def check_private_directory(path: Path) -> None:
-    """Raises StateError unless this is a directory of ours that nobody else can enter."""
+    """Raise StateError unless `path` is a directory that this user owns and no other user can access."""
     try:
         _check(path, os.stat(path), directory=True)
     except OSError as error:
@@ -78,7 +78,7 @@ def check_private_directory(path: Path) -> None:
 
 
 def fsync_directory(path: Path) -> None:
-    """Make names created in a directory survive a loss of power."""
+    """Sync a directory, so that new entries in it survive a power failure."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         sync(descriptor)
@@ -86,30 +86,35 @@ def fsync_directory(path: Path) -> None:
         os.close(descriptor)
 
 
-def _check(path: Path, found: os.stat_result, *, directory: bool) -> None:
-    if directory != stat.S_ISDIR(found.st_mode) or not (directory or stat.S_ISREG(found.st_mode)):
-        raise StateError(f"{path}: this is not a {'directory' if directory else 'plain file'}")
-    if found.st_uid != os.geteuid():
-        raise StateError(f"{path}: this belongs to another user")
-    if found.st_mode & 0o077:
-        wanted = "700" if directory else "600"
+def _check(path: Path, status: os.stat_result, *, directory: bool) -> None:
+    if directory != stat.S_ISDIR(status.st_mode) or not (directory or stat.S_ISREG(status.st_mode)):
         raise StateError(
-            f"{path}: others may open this (mode {stat.S_IMODE(found.st_mode):o}); do `chmod {wanted}`"
+            f"{path}: not a {'directory' if directory else 'regular file'}",
+            code="not-a-directory" if directory else "not-a-file",
+        )
+    if status.st_uid != os.geteuid():
+        raise StateError(f"{path}: belongs to another user; run the command as that user", code="wrong-owner")
+    if status.st_mode & 0o077:
+        safe_mode = "700" if directory else "600"
+        raise StateError(
+            f"{path}: is accessible to other users (mode {stat.S_IMODE(status.st_mode):o}); "
+            f"run `chmod {safe_mode}` on it",
+            code="insecure-permissions",
         )
 
 
 def _read(path: Path, max_bytes: int, *, private: bool) -> bytes:
     try:
-        # O_NONBLOCK: a FIFO put in its place must not hold the process.
+        # O_NONBLOCK keeps a FIFO at this path from blocking the process.
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except OSError as error:
         raise StateError(f"{path}: {_reason(error)}") from None
     try:
-        found = os.fstat(descriptor)
-        if not stat.S_ISREG(found.st_mode):
-            raise StateError(f"{path}: this is not a plain file")
+        status = os.fstat(descriptor)
+        if not stat.S_ISREG(status.st_mode):
+            raise StateError(f"{path}: not a regular file", code="not-a-file")
         if private:
-            _check(path, found, directory=False)
+            _check(path, status, directory=False)
         with os.fdopen(descriptor, "rb", closefd=False) as file:
             data = file.read(max_bytes + 1)
     except OSError as error:
@@ -117,42 +122,45 @@ def _read(path: Path, max_bytes: int, *, private: bool) -> bytes:
     finally:
         os.close(descriptor)
     if len(data) > max_bytes:
-        raise StateError(f"{path}: larger than {max_bytes} bytes")
+        raise StateError(f"{path}: is larger than {max_bytes} bytes", code="file-too-large")
     return data
 
 
 def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
-    """Write beside the place, sync, then move there, so that no reader and no crash ever sees half a file."""
-    beside = path.with_name(f".{path.name}.{os.getpid()}.new")
+    """Write to a temporary file, sync it and rename it, so that neither a reader nor a crash sees a partial file."""
+    temporary = path.with_name(f".{path.name}.{os.getpid()}.new")
     try:
-        beside.unlink(missing_ok=True)
-        descriptor = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
+        temporary.unlink(missing_ok=True)
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
         try:
             with os.fdopen(descriptor, "wb") as file:
                 os.fchmod(descriptor, mode)
                 file.write(data)
                 file.flush()
                 sync(descriptor)
-            move(beside, path, replace=replace)
+            move(temporary, path, replace=replace)
         finally:
-            beside.unlink(missing_ok=True)
+            temporary.unlink(missing_ok=True)
     except FileExistsError:
-        raise StateError(f"{path}: this exists already, and is not overwritten") from None
+        raise StateError(
+            f"{path}: already exists and was not overwritten; move it or choose another path",
+            code="file-exists",
+        ) from None
     except OSError as error:
         raise StateError(f"{path}: {_reason(error)}") from None
 
 
 def sync(descriptor: int) -> None:
-    """Have it on the disk itself: on macOS `fsync` alone leaves it in the disk's own memory."""
-    whole = getattr(fcntl, "F_FULLFSYNC", None)
-    if whole is None:
+    """Flush a file to stable storage. On macOS this needs F_FULLFSYNC, as `fsync` leaves data in the drive's cache."""
+    full_sync = getattr(fcntl, "F_FULLFSYNC", None)
+    if full_sync is None:
         os.fsync(descriptor)
     else:
-        fcntl.fcntl(descriptor, whole)
+        fcntl.fcntl(descriptor, full_sync)
 
 
 def move(source: Path, target: Path, *, replace: bool) -> None:
-    """Give a file its name, durably; FileExistsError if the name is taken and `replace` is False."""
+    """Rename a file durably. Raise FileExistsError if `target` exists and `replace` is False."""
     if replace:
         os.replace(source, target)
     else:
@@ -166,8 +174,10 @@ def _reason(error: OSError) -> str:
 
 
 def environment_path(name: str, value: str) -> Path:
-    """An absolute path from an environment variable; ConfigError for a relative one (XDG forbids it)."""
+    """Return an environment variable's value as a path. Raise ConfigError if it is relative, which XDG forbids."""
     path = Path(value)
     if not path.is_absolute():
-        raise ConfigError(f"{name} is '{value}', which is not an absolute path")
+        raise ConfigError(
+            f"{name} is '{value}', which is not an absolute path; correct or unset it", code="relative-path"
+        )
     return path

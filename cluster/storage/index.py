@@ -1,4 +1,4 @@
-"""Where the records about a request, a coin or a payee stand: a table beside the database, made again when lost."""
+"""An index of the record log by request, coin and payee. It is a separate SQLite file that is rebuilt if lost."""
 
 from __future__ import annotations
 
@@ -20,19 +20,20 @@ CREATE TABLE IF NOT EXISTS upto (one INTEGER PRIMARY KEY CHECK (one = 1), height
 
 
 class Index:
-    """Heights by mark (`cluster.records.past`), for all records up to some head of the chain.
+    """A map from index keys (marks, see `cluster.records.past`) to record heights, complete up to some log
+    head.
 
-    Nothing here is trusted beyond what the chain says of the same records: a table that is damaged or that another
-    chain left behind is thrown away.
+    The record log is authoritative. An index that is damaged or belongs to another log is discarded.
     """
 
     def __init__(self, database: Path) -> None:
-        """The table beside a database; StateError where the disk lets none be made."""
+        """Open or create the index next to `database`. Raise StateError if it cannot be created."""
         self.path = database.with_name(database.name + ".index")
         try:
             self._connection = self._open()
-        except (sqlite3.Error, TypeError, ValueError):  # damage may stand where a number should
-            self._connection = self._anew()
+        # a corrupt file may hold any type in an integer column
+        except (sqlite3.Error, TypeError, ValueError):
+            self._connection = self._recreate()
 
     def _open(self) -> sqlite3.Connection:
         create_private(self.path)
@@ -40,37 +41,39 @@ class Index:
         try:
             connection.execute("PRAGMA trusted_schema = OFF")
             connection.execute("PRAGMA journal_mode = WAL")
-            connection.execute("PRAGMA synchronous = NORMAL")  # what a loss of power takes is written again
+            connection.execute("PRAGMA synchronous = NORMAL")  # entries lost in a power failure are rebuilt
             connection.executescript(_TABLES)
-            found = connection.execute("SELECT height, hash FROM upto").fetchone()
-            self._upto = Head() if found is None else Head(int(found[0]), bytes(found[1]))
+            row = connection.execute("SELECT height, hash FROM upto").fetchone()
+            self._upto = Head() if row is None else Head(int(row[0]), bytes(row[1]))
         except BaseException:
             connection.close()
             raise
         return connection
 
-    def _anew(self) -> sqlite3.Connection:
+    def _recreate(self) -> sqlite3.Connection:
         remove_with_logs(self.path)
         try:
             return self._open()
         except sqlite3.Error as error:
-            raise StorageFault(f"{self.path}: cannot be made ({error})") from None
+            raise StorageFault(
+                f"{self.path}: cannot create the index ({error})", code="index-unwritable"
+            ) from None
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Delete all entries."""
         self._connection.close()
-        self._connection = self._anew()
+        self._connection = self._recreate()
 
     @property
     def upto(self) -> Head:
-        """How far it reaches."""
+        """The log head up to which the index is complete."""
         return self._upto
 
     def add(self, marked: Iterable[tuple[bytes, int]], upto: Head) -> None:
-        """Note where marks stand, and that all records up to this head were looked at.
+        """Add (index key, height) pairs, and record that the index is complete up to the log head `upto`.
 
         Raises:
-            StorageFault: writing failed; the process must end, and the next start makes the table again.
+            StorageFault: the write failed. The process must exit, and the next start rebuilds the index.
         """
         try:
             self._connection.execute("BEGIN IMMEDIATE")
@@ -81,21 +84,22 @@ class Index:
             self.close()
             remove_with_logs(self.path)
             raise StorageFault(
-                f"{self.path}: writing failed ({error}); start again, it is made anew"
+                f"{self.path}: writing failed ({error}); restart to rebuild the index",
+                code="index-unwritable",
             ) from None
         self._upto = upto
 
     def find(self, mark: bytes, below: int) -> Iterator[int]:
-        """The heights below this one that are marked so, the highest first."""
+        """Return the heights less than `below` that have the index key `mark`, highest first."""
         query = "SELECT height FROM found WHERE mark = ? AND height < ? ORDER BY height DESC"
         return (int(height) for (height,) in self._connection.execute(query, (mark, below)))
 
     def starting(self, start: bytes, below: int) -> Iterator[bytes]:
-        """The marks that begin with these bytes and stand below this height."""
+        """Return the index keys that begin with `start` and occur at a height less than `below`."""
         query = "SELECT DISTINCT mark FROM found WHERE mark >= ? AND mark < ? AND height < ? ORDER BY mark"
         end = start + b"\xff" * 32
         return (bytes(mark) for (mark,) in self._connection.execute(query, (start, end, below)))
 
     def close(self) -> None:
-        """Let go of the file; harmless twice."""
+        """Close the index. Safe to call twice."""
         self._connection.close()

@@ -1,4 +1,4 @@
-"""Reads a chain of records without touching it: from a copy, so that not even SQLite's own files beside it change."""
+"""Reads a record log for an audit. It works on a copy, so that not even SQLite's auxiliary files change."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ __all__ = ["StoredChain", "StoredRow", "read_chain"]
 
 @dataclass(frozen=True, slots=True)
 class StoredRow:
-    """One row as it stands, with the hashes beside it; only its types were checked."""
+    """A stored record with its hashes. Only the column types have been checked."""
 
     height: int
     record: Record
@@ -39,9 +39,9 @@ class StoredRow:
 
 @dataclass(frozen=True, slots=True)
 class StoredChain:
-    """A whole database as it stands: its rows, the head in the note beside it, and whether its tables are ours.
+    """A record log as stored: its rows, the log head in the witness file, and whether the schema is unaltered.
 
-    There are no rows where they do not stand in our table.
+    `rows` is empty if the record table itself was altered.
     """
 
     rows: tuple[StoredRow, ...]
@@ -50,14 +50,14 @@ class StoredChain:
 
 
 def read_chain(path: Path) -> StoredChain:
-    """Everything in a database, whatever became of it; nothing beside it is written.
+    """Read all rows of a database without verifying the hashes or modifying any file.
 
-    The database must not be in use: a copy that is made while somebody writes may be torn, and is then refused.
+    The database must not be in use. A copy taken during a write may be inconsistent and is then rejected.
 
     Raises:
-        StateError: it is missing, no database of ours, of another schema, or damaged.
+        StateError: the file is missing, damaged, not an Assent database, or has another schema version.
     """
-    noted = _noted(path)
+    noted = _witnessed_head(path)
     with tempfile.TemporaryDirectory(prefix="assent-audit-") as name:
         copy = Path(name) / "records.sqlite3"
         try:
@@ -72,37 +72,48 @@ def read_chain(path: Path) -> StoredChain:
             with closing(connect(copy)) as connection:
                 return _read(path, connection, noted)
         except (sqlite3.Error, UnicodeError) as error:
-            reason = "its text is unreadable" if isinstance(error, UnicodeError) else error
-            raise StateError(f"{path}: the database is damaged ({reason}), or in use") from None
+            reason = "it contains invalid text" if isinstance(error, UnicodeError) else error
+            raise StateError(
+                f"{path}: the database is damaged ({reason}) or in use", code="database-damaged"
+            ) from None
 
 
-def _noted(path: Path) -> Head:
-    note = Witness.beside(path)
-    return Witness.head_in(read_private(note, max_bytes=NOTE_BYTES + 1)) if note.exists() else Head()
+def _witnessed_head(path: Path) -> Head:
+    witness_file = Witness.beside(path)
+    return (
+        Witness.head_in(read_private(witness_file, max_bytes=NOTE_BYTES + 1))
+        if witness_file.exists()
+        else Head()
+    )
 
 
 def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChain:
     prepare(connection)
     if connection.execute("PRAGMA application_id").fetchone()[0] != APPLICATION_ID:
-        raise StateError(f"{path}: this is not a database of Assent")
+        raise StateError(f"{path}: not an Assent database", code="not-a-database")
     version = connection.execute("PRAGMA user_version").fetchone()[0]
     if version != SCHEMA_VERSION:
-        raise StateError(f"{path}: has schema {version}, and this program audits schema {SCHEMA_VERSION}")
+        raise StateError(
+            f"{path}: has schema {version}, but this program audits schema {SCHEMA_VERSION}",
+            code="unsupported-version",
+        )
     if not pairing_server_is_ours(connection):
         return StoredChain((), noted, layout_is_ours=False)
     if connection.execute("PRAGMA quick_check(1)").fetchone()[0] != "ok":
-        raise StateError(f"{path}: the database is damaged, or in use")
+        raise StateError(f"{path}: the database is damaged or in use", code="database-damaged")
     return StoredChain(tuple(_rows(path, connection)), noted, layout_is_ours(connection))
 
 
 def _rows(path: Path, connection: sqlite3.Connection) -> Iterator[StoredRow]:
     query = "SELECT height, wallet_id, kind, body, prev, hash FROM record ORDER BY height"
-    for height, wallet_id, kind, body, prev, stated in connection.execute(query):
+    for height, wallet_id, kind, body, prev, stored_hash in connection.execute(query):
         if not (
             isinstance(height, int)
             and isinstance(kind, str)
-            and all(isinstance(one, bytes) for one in (wallet_id, body, prev, stated))
+            and all(isinstance(column, bytes) for column in (wallet_id, body, prev, stored_hash))
             and len(body) <= MAX_BODY_BYTES
         ):
-            raise StateError(f"{path}: record {height} is not made as records are; the database was altered")
-        yield StoredRow(height, Record(kind, wallet_id, body), prev, stated)
+            raise StateError(
+                f"{path}: record {height} is malformed; the database was altered", code="database-altered"
+            )
+        yield StoredRow(height, Record(kind, wallet_id, body), prev, stored_hash)

@@ -1,8 +1,8 @@
-"""The chain of records on disk: append-only, each holding the hash of the one before, committed before it counts.
+"""The record log on disk: append-only and hash-chained. A record takes effect only after it is committed.
 
-SQLite with a write-ahead log and full syncs. One process at a time; `DataDir.lock` and an exclusive database
-lock both see to it. An older copy put in this one's place is whole in itself: the note beside it (`witness`)
-finds honest mistakes, and peers, who heard height and head in Hello, find the rest.
+It uses SQLite with a write-ahead log and full syncs. `DataDir.lock` and an exclusive database lock each keep
+other processes out. A rollback to an older copy leaves a valid log, so it is detected elsewhere: by the witness
+file (`witness`) if it was an accident, and otherwise by peers, who received the log head in Hello.
 """
 
 from __future__ import annotations
@@ -24,26 +24,28 @@ from cluster.storage.witness import Witness
 __all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
 
 APPLICATION_ID = 0x41535354
-"""Marks the file as ours in its SQLite header (`ASST`)."""
+"""The SQLite application id of a record log (`ASST`)."""
 
 SCHEMA_VERSION = 1
-"""The layout that this program reads and writes."""
+"""The schema version that this program reads and writes."""
 
 MAX_BODY_BYTES = 4 * 1024 * 1024
-"""The largest body of a record."""
+"""The maximum size of a record's body."""
 
 MAX_KIND_BYTES = 64
-"""The longest kind of a record."""
+"""The maximum length of a record's kind."""
 
 LOG_PAGES = 64
-"""After so many pages the write-ahead log is used again from its start: syncing a file that grows costs half as much
-again, since the file system must commit its length too."""
+"""The number of pages after which the write-ahead log is checkpointed and reused.
+
+Syncing a growing file costs about 50% more, because the file system must also commit its length.
+"""
 
 Migration = Callable[[sqlite3.Connection], None]
-"""Brings a database from one schema to the next, inside a transaction that is open already."""
+"""Upgrades a database by one schema version, inside an open transaction."""
 
 MIGRATIONS: Mapping[int, Migration] = {}
-"""The way from each older schema to the one after it; schema 1 is the first."""
+"""The migration from each older schema version to the next. The first version is 1."""
 
 _LAYOUT = (
     f"""CREATE TABLE record (
@@ -65,16 +67,16 @@ BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
 
 
 class Store:
-    """An open chain of records.
+    """An open record log.
 
-    After any error while writing or reading the store is *poisoned*: whether the last records were committed is
-    unknown, every later call raises StorageFault, and the process must end and read again.
+    Any read or write error poisons the store, because it is then unknown whether the last records were
+    committed. Every later call raises StorageFault, and the process must exit and reload the log.
     """
 
     __slots__ = ("_connection", "_fault", "_head", "_known", "_witness", "path", "rest", "snapshot")
 
     def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
-        """Use `create` or `open`. `self.rest` verifies what the opening left to idle time."""
+        """Call `create` or `open` instead. `self.rest` verifies, in idle time, the records that `open` skipped."""
         self.snapshot = found.snapshot
         self.rest = found.rest
         self._known = found.known
@@ -86,12 +88,12 @@ class Store:
 
     @classmethod
     def create(cls, path: Path) -> Store:
-        """Make an empty chain; only `assent init` and `assent recover` do. StateError if the file exists."""
-        beside = path.with_name(f".{path.name}.{os.getpid()}.new")
+        """Create an empty log, for `assent init` or `assent recover`. Raise StateError if the file exists."""
+        temporary = path.with_name(f".{path.name}.{os.getpid()}.new")
         try:
-            remove_with_logs(beside)
-            os.close(os.open(beside, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
-            with closing(connect(beside)) as connection:
+            remove_with_logs(temporary)
+            os.close(os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
+            with closing(connect(temporary)) as connection:
                 connection.execute("BEGIN EXCLUSIVE")
                 for statement in _LAYOUT:
                     connection.execute(statement)
@@ -100,81 +102,82 @@ class Store:
                 connection.execute("COMMIT")
             if not path.exists():
                 Witness.beside(path).unlink(missing_ok=True)
-            # A link cannot take the place of a chain that is already there.
-            move(beside, path, replace=False)
+            # Move by hard link, which fails rather than overwrite an existing log.
+            move(temporary, path, replace=False)
         except FileExistsError:
-            raise StateError(f"{path}: this exists already; nothing was changed") from None
+            raise StateError(f"{path}: already exists; nothing was changed", code="file-exists") from None
         except (OSError, sqlite3.Error) as error:
-            raise StateError(f"{path}: cannot be made ({error})") from None
+            raise StateError(f"{path}: cannot create the database ({error})", code="not-writable") from None
         finally:
-            remove_with_logs(beside)
+            remove_with_logs(temporary)
         return cls.open(path)
 
     @classmethod
     def open(
         cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
     ) -> Store:
-        """Open a chain and verify what a start reads of it: all, or what stands since the newest snapshot.
+        """Open a log and verify the records that start-up replays: all of them, or those the newest snapshot needs.
 
         Args:
-            known: where it stood when this process closed it. What leads there is verified again only before
-                a record is read, so that opening it to write takes no longer for a long chain.
+            known: the log head when this process last closed the log. Records up to it are verified again only
+                before a read, so that reopening a long log just to append stays fast.
 
         Raises:
-            StateError: it is missing (an absent chain is never an empty one), open to others, in use, damaged,
-                altered, or of a newer schema.
+            StateError: the file is missing (never treated as an empty log), accessible to other users, in use,
+                damaged, altered, or has a newer schema.
         """
         if not path.exists():
             raise StateError(
-                f"{path}: the database is missing; restore it, or start anew with `assent recover`"
+                f"{path}: the database is missing; restore it, or run `assent recover`",
+                code="database-missing",
             )
         check_private_file(path)
         connection = connect(path)
         try:
             prepare(connection)
-            found = _checked_version(path, connection, migrations)
+            version = _checked_version(path, connection, migrations)
             _claim(path, connection)
-            if found < SCHEMA_VERSION:
-                _migrate(path, connection, found, migrations)
+            if version < SCHEMA_VERSION:
+                _migrate(path, connection, version, migrations)
             _check_layout(path, connection)
             witness = Witness(path)
         except (sqlite3.Error, UnicodeError) as error:
-            # Damage can reach SQLite's own error texts, which Python then cannot decode.
+            # Corrupt bytes can end up in SQLite's error messages, which Python then fails to decode.
             connection.close()
             raise _unreadable(path, error) from None
         except BaseException:
             connection.close()
             raise
         try:
-            seen = witness.read() if found == SCHEMA_VERSION else Head()
-            chain = verified(path, connection, seen, known or Head())
-            witness.write(chain.head)
+            witnessed = witness.read() if version == SCHEMA_VERSION else Head()
+            verification = verified(path, connection, witnessed, known or Head())
+            witness.write(verification.head)
         except BaseException as error:
             witness.close()
             connection.close()
             if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
                 raise _unreadable(path, error) from None
             raise
-        return cls(path, connection, witness, chain)
+        return cls(path, connection, witness, verification)
 
     @property
     def head(self) -> Head:
-        """How many records there are, and the hash of the last."""
+        """The log head: the number of records and the hash of the last one."""
         return self._head
 
     @property
     def height(self) -> int:
-        """How many records there are."""
+        """The number of records."""
         return self._head.height
 
     def append(self, records: Sequence[Record]) -> Head:
-        """Write records after the last, all or none, on the disk before this returns; the new head.
+        """Append records atomically and durably, and return the new log head.
 
         Raises:
-            ValueError: a record is not well-formed; nothing was written.
-            StorageFault: the outcome is unknown; the process must end.
+            ValueError: a record is malformed. Nothing was written.
+            StorageFault: the outcome is unknown. The process must exit.
         """
-        self._live()
+        self._check_usable()
         if not records:
             return self._head
         head, rows = self._rows(records)
@@ -187,7 +190,7 @@ class Store:
             self._poison(error)
             if isinstance(error, Exception):
                 raise StorageFault(
-                    f"{self.path}: writing failed ({error}); start again, it is read anew"
+                    f"{self.path}: writing failed ({error}); check the disk and restart"
                 ) from None
             raise
         first, self._head = self._head.height, head
@@ -197,57 +200,59 @@ class Store:
         return head
 
     def read(self, first: int = 0) -> Iterator[Record]:
-        """All records in order from the one at height `first`, in bounded pieces; StorageFault if the disk fails."""
+        """Return the records from height `first` on, read in small batches. Raise StorageFault if the disk fails."""
         return (record for record, _ in self.placed(first))
 
     def placed(self, first: int = 0, end: int | None = None) -> Iterator[tuple[Record, Head]]:
-        """Records in order from one height up to another, each with where the chain stood with it."""
-        self._readable()
+        """Yield the records from height `first` up to (excluding) `end`, each with the log head after it."""
+        self._check_readable()
         with self._reading():
-            for height, wallet_id, kind, body, _, stated in stream(self._connection, first, end):
-                yield Record(kind, wallet_id, body), Head(height + 1, stated)
+            for height, wallet_id, kind, body, _, stored_hash in stream(self._connection, first, end):
+                yield Record(kind, wallet_id, body), Head(height + 1, stored_hash)
 
     def at(self, height: int) -> tuple[Record, Head]:
-        """The record at this height, and where the chain stood with it; LookupError when there is none."""
-        self._readable()
+        """Return the record at `height` and the log head after it. Raise LookupError if there is none."""
+        self._check_readable()
         with self._reading():
-            found = row_at(self._connection, height)
-            if not is_itself(found):
+            row = row_at(self._connection, height)
+            if not is_itself(row):
                 raise sqlite3.DatabaseError(f"record {height} was altered")
-        return Record(found[2], found[1], found[3]), Head(height + 1, found[5])
+        return Record(row[2], row[1], row[3]), Head(height + 1, row[5])
 
     def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
-        """The records of one kind about a wallet, the newest first."""
-        self._readable()
+        """Yield a wallet's records of one kind, newest first."""
+        self._check_readable()
         query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"
         with self._reading():
             for (height,) in self._connection.execute(query, (kind, wallet_id)):
                 yield self.at(height)[0]
 
     def hash_at(self, height: int) -> bytes:
-        """The hash that the chain had when it held so many records; ValueError when it never did."""
-        self._live()
+        """Return the log's hash after `height` records. Raise ValueError if the log is shorter."""
+        self._check_usable()
         if not 0 <= height <= self.height:
-            raise ValueError(f"this chain never held {height} records")
+            raise ValueError(f"the record log never had {height} records")
         with self._reading():
             return hash_at(self._connection, height)
 
     def standing(self) -> Iterator[tuple[Record, Head]]:
-        """In order: what the newest snapshot says that a start reads, the snapshot itself, and all that follow."""
+        """Yield the records to replay at start-up: those the newest snapshot lists, the snapshot, and all later
+        ones.
+        """
         yield from (self.at(height) for height in self.snapshot.standing)
         yield from self.placed(self.snapshot.height)
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
-        """After a failed read nothing is certain: the process must end and read again."""
+        """Poison the store and raise StorageFault if a read in the block fails."""
         try:
             yield
         except (sqlite3.Error, UnicodeError) as error:
             self._poison(error)
-            raise StorageFault(f"{self.path}: reading failed ({error}); start again") from None
+            raise StorageFault(f"{self.path}: reading failed ({error}); check the disk and restart") from None
 
     def close(self) -> None:
-        """Let go of the database; harmless twice."""
+        """Close the database. Safe to call twice."""
         if not self._fault:
             self._fault = "it was closed"
         self._connection.close()
@@ -261,12 +266,12 @@ class Store:
     ) -> None:
         self.close()
 
-    def _live(self) -> None:
+    def _check_usable(self) -> None:
         if self._fault:
             raise StorageFault(f"{self.path}: no longer usable: {self._fault}")
 
-    def _readable(self) -> None:
-        self._live()
+    def _check_readable(self) -> None:
+        self._check_usable()
         try:
             self._known.go_on(self.height)
         except StateError as error:
@@ -281,11 +286,11 @@ class Store:
         rows: list[Row] = []
         for record in records:
             if len(record.wallet_id) != 32 or len(record.body) > MAX_BODY_BYTES:
-                raise ValueError("a record has a wallet id of 32 bytes and a body of at most 4 MiB")
+                raise ValueError("a record must have a wallet id of 32 bytes and a body of at most 4 MiB")
             if not (
                 record.kind.isascii() and record.kind.isprintable() and 0 < len(record.kind) <= MAX_KIND_BYTES
             ):
-                raise ValueError("the kind of a record is 1 to 64 printable ASCII characters")
+                raise ValueError("the kind of a record must be 1 to 64 printable ASCII characters")
             prev = head.hash
             head = Head(head.height + 1, record_hash(prev, head.height, record))
             rows.append((head.height - 1, record.wallet_id, record.kind, record.body, prev, head.hash))
@@ -293,7 +298,7 @@ class Store:
 
 
 def connect(path: Path) -> sqlite3.Connection:
-    """Open the file as it must be used; never makes one."""
+    """Connect to an existing database with size limits set. The file is never created."""
     connection = sqlite3.connect(
         f"{path.absolute().as_uri()}?mode=rw", uri=True, isolation_level=None, timeout=0
     )
@@ -303,7 +308,7 @@ def connect(path: Path) -> sqlite3.Connection:
 
 
 def prepare(connection: sqlite3.Connection) -> None:
-    """Set what must be set before the first read: trust nothing in the file, share it with nobody, sync all."""
+    """Set the pragmas needed before the first read: distrust the file's schema, lock exclusively, and sync fully."""
     for statement in (
         "PRAGMA trusted_schema = OFF",
         "PRAGMA cell_size_check = ON",
@@ -319,41 +324,46 @@ def prepare(connection: sqlite3.Connection) -> None:
 
 
 def _claim(path: Path, connection: sqlite3.Connection) -> None:
-    """Turn the write-ahead log on, and keep every other process out."""
+    """Enable the write-ahead log and take the exclusive lock."""
     mode = connection.execute("PRAGMA journal_mode = WAL").fetchone()[0]
     if mode != "wal" or connection.execute("PRAGMA synchronous").fetchone()[0] != 2:
         raise StateError(
-            f"{path}: this file system gives no write-ahead log; keep the data directory on a local disk"
+            f"{path}: this file system does not support a write-ahead log; keep the data directory on a local disk",
+            code="unsupported-file-system",
         )
     connection.execute(f"PRAGMA wal_autocheckpoint = {LOG_PAGES}")
-    # EXCLUSIVE takes effect with the first write transaction; take it now, not with the first record.
+    # EXCLUSIVE locking starts with the first write transaction, so run an empty one now.
     connection.execute("BEGIN IMMEDIATE")
     connection.execute("COMMIT")
 
 
 def _checked_version(path: Path, connection: sqlite3.Connection, migrations: Mapping[int, Migration]) -> int:
-    """The schema of a database that is ours and that this program can read; changes nothing."""
-    found = connection.execute("PRAGMA application_id").fetchone()[0]
-    if found != APPLICATION_ID:
-        raise StateError(f"{path}: this is not a database of Assent")
+    """Return the database's schema version. Raise StateError if the file is not ours or cannot be migrated."""
+    application_id = connection.execute("PRAGMA application_id").fetchone()[0]
+    if application_id != APPLICATION_ID:
+        raise StateError(f"{path}: not an Assent database", code="not-a-database")
     version = int(connection.execute("PRAGMA user_version").fetchone()[0])
     if version > SCHEMA_VERSION:
         raise StateError(
-            f"{path}: has schema {version}, and this program reads up to schema {SCHEMA_VERSION}; use a newer program"
+            f"{path}: has schema {version}, but this program reads up to schema {SCHEMA_VERSION}; use a newer program",
+            code="unsupported-version",
         )
     if any(older not in migrations for older in range(version, SCHEMA_VERSION)):
-        raise StateError(f"{path}: has schema {version}, and this program reads schema {SCHEMA_VERSION} only")
+        raise StateError(
+            f"{path}: has schema {version}, but this program reads schema {SCHEMA_VERSION} only",
+            code="unsupported-version",
+        )
     return version
 
 
 def _migrate(
-    path: Path, connection: sqlite3.Connection, found: int, migrations: Mapping[int, Migration]
+    path: Path, connection: sqlite3.Connection, from_version: int, migrations: Mapping[int, Migration]
 ) -> None:
-    """Copy, then bring up to date in one transaction."""
-    keep_copy(path, connection, found)
+    """Back up the database, then migrate it to the current schema in one transaction."""
+    keep_copy(path, connection, from_version)
     connection.execute("BEGIN EXCLUSIVE")
     try:
-        for version in range(found, SCHEMA_VERSION):
+        for version in range(from_version, SCHEMA_VERSION):
             migrations[version](connection)
         connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
         connection.execute("COMMIT")
@@ -363,20 +373,24 @@ def _migrate(
 
 
 def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
-    """A table, trigger or view that we did not make could change what a query means."""
+    """Raise StateError on any foreign table, trigger or view, since it could change the meaning of a query."""
     if not layout_is_ours(connection):
-        raise StateError(f"{path}: its tables are not those of schema {SCHEMA_VERSION}; it was altered")
+        raise StateError(
+            f"{path}: the tables do not match schema {SCHEMA_VERSION}; the database was altered",
+            code="database-altered",
+        )
 
 
 def layout_is_ours(connection: sqlite3.Connection) -> bool:
-    """Whether the tables and triggers are those of this schema, and nothing else is there."""
+    """Return True if the database has exactly the tables and triggers of the current schema."""
     return {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")} == set(_LAYOUT)
 
 
 def pairing_server_is_ours(connection: sqlite3.Connection) -> bool:
-    """Whether records stand in the table of this schema and in no view, whatever else was altered.
+    """Return True if the record table is unaltered and there is no other table or view. Triggers are ignored.
 
-    Only then may rows be read: else the file's writer has a query of theirs run, that may never end.
+    Rows may be read only in that case. Otherwise a read could run an attacker's query, which might never
+    finish.
     """
     query = "SELECT sql FROM sqlite_master WHERE type <> 'trigger' LIMIT 64"
     return [row[0] for row in connection.execute(query)] == [_LAYOUT[0]]
@@ -385,10 +399,14 @@ def pairing_server_is_ours(connection: sqlite3.Connection) -> bool:
 def _unreadable(path: Path, error: Exception) -> StateError:
     code = getattr(error, "sqlite_errorname", "") or ""
     if code.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
-        return StateError(f"{path}: another process has this database open")
+        return StateError(f"{path}: another process has this database open", code="datadir-in-use")
     if code.startswith(("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
-        return StateError(f"{path}: the disk does not let the database be used ({error})")
-    reason = "its text is unreadable" if isinstance(error, UnicodeError) else error
+        return StateError(
+            f"{path}: cannot access the database ({error}); check the disk and its permissions",
+            code="disk-error",
+        )
+    reason = "it contains invalid text" if isinstance(error, UnicodeError) else error
     return StateError(
-        f"{path}: the database is damaged ({reason}); restore a copy or start anew with `assent recover`"
+        f"{path}: the database is damaged ({reason}); restore a copy, or run `assent recover`",
+        code="database-damaged",
     )

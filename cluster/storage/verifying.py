@@ -1,4 +1,4 @@
-"""Whether the chain on the disk is whole: what a start reads of it at once, the rest in idle time."""
+"""Verifies the record log's hash chain: the records needed at start-up immediately, and the rest in idle time."""
 
 from __future__ import annotations
 
@@ -15,27 +15,31 @@ from cluster.records.log import GENESIS, Head, Record, record_hash
 from cluster.records.snapshots import SnapshotRecord, digest_of, unpacked
 
 Row = tuple[int, bytes, str, bytes, bytes, bytes]
-"""Height, wallet id, kind, body, and the hashes before and with it."""
+"""A database row: height, wallet id, kind, body, the previous record's hash, and this record's hash."""
 
 
 class Snapshot(Struct, frozen=True):
-    """Where the newest snapshot is, and the records before it that a start reads; 0 and none where there is none."""
+    """The height of the newest snapshot and of the earlier records that start-up replays.
+
+    The default means no snapshot.
+    """
 
     height: int = 0
     standing: tuple[int, ...] = ()
 
     @classmethod
     def of(cls, height: int, record: Record) -> Snapshot:
-        """What a record of this kind says; ValueError where it makes no sense."""
-        kept = read(record)
-        assert isinstance(kept, SnapshotRecord)  # its kind says so
-        return cls(height, tuple(unpacked(kept.standing)))
+        """Parse a snapshot record. Raise ValueError if it is malformed."""
+        body = read(record)
+        assert isinstance(body, SnapshotRecord)  # guaranteed by the record's kind
+        return cls(height, tuple(unpacked(body.standing)))
 
 
 class Verified(Struct, frozen=True):
-    """How an opened chain stands, and which of its records have not been followed yet.
+    """The result of opening a log: its head, its newest snapshot, and the ranges not verified yet.
 
-    `rest` are those before the snapshot, `known` those after it that this process had followed before.
+    `rest` covers the records before the snapshot. `known` covers later records that this process verified when
+    it last had the log open.
     """
 
     head: Head
@@ -45,16 +49,17 @@ class Verified(Struct, frozen=True):
 
 
 def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
-    """A chain that passes through the head `seen` before; followed from the head `known`, where that lies on it.
+    """Verify the log from its newest snapshot, or from the head `known` if that is later and in the log.
 
-    StateError where it is damaged or altered, or does not pass.
+    Raise StateError if the log is damaged or altered, or does not contain the previously witnessed head `seen`.
     """
     newest, snapshot, before = _newest_snapshot(connection), Snapshot(), Head()
     if newest is None:
         report = connection.execute("PRAGMA quick_check(1)").fetchone()[0]
         if report != "ok":
             raise StateError(
-                f"{path}: the database is damaged; restore a copy or start anew with `assent recover`"
+                f"{path}: the database is damaged; restore a copy, or run `assent recover`",
+                code="database-damaged",
             )
     else:
         before = Head(newest[0], newest[4])
@@ -64,8 +69,9 @@ def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head
     head = _walk(path, connection, known)
     if hash_at(connection, seen.height) != seen.hash:
         raise StateError(
-            f"{path}: {seen.height} records were here before, and this is another or older copy with {head.height}; "
-            "bring the newest back with its -wal file, or start anew with `assent recover`"
+            f"{path}: had {seen.height} records before, but is now a different or older copy with {head.height}; "
+            "restore the newest copy with its -wal file, or run `assent recover`",
+            code="database-rolled-back",
         )
     return Verified(
         head, snapshot, Rest(path, connection, Head(), before), Rest(path, connection, before, known)
@@ -73,10 +79,10 @@ def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head
 
 
 class Rest:
-    """Verifies records that the opening passed over, some at a time."""
+    """Incrementally verifies a range of records that was skipped when the log was opened."""
 
     def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, upto: Head) -> None:
-        """They must lead from `head` to `upto`."""
+        """Prepare to verify that the records lead from the log head `head` to the log head `upto`."""
         self._path = path
         self._connection = connection
         self._upto = upto
@@ -84,28 +90,30 @@ class Rest:
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing is left."""
+        """True if no records remain to be verified."""
         return self._head == self._upto
 
     def give_up(self) -> None:
-        """A fault was found, and is dealt with."""
+        """Skip the remaining records, once a fault has been found and reported."""
         self._head = self._upto
 
     def go_on(self, count: int) -> None:
-        """Verify so many more; StateError where one was altered or is damaged."""
+        """Verify up to `count` more records. Raise StateError if one is altered or damaged."""
         if self.is_done:
             return
         end = min(self._head.height + count, self._upto.height)
         try:
             self._head = _walk(self._path, self._connection, self._head, end)
         except (sqlite3.Error, UnicodeError) as error:
-            raise StateError(f"{self._path}: the database is damaged ({error})") from None
+            raise StateError(
+                f"{self._path}: the database is damaged ({error})", code="database-damaged"
+            ) from None
         if self._head.height == self._upto.height and self._head != self._upto:
             raise _altered(self._path, self._head.height)
 
 
 def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | None = None) -> Head:
-    """Follow the chain from a head on, to its own end or to a height."""
+    """Verify the records from `head` to height `end` (default: the last record), and return the head reached."""
     for row in stream(connection, head.height, end):
         if (row[0], row[4]) != (head.height, head.hash) or not is_itself(row):
             raise _altered(path, head.height)
@@ -116,21 +124,21 @@ def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | Non
 
 
 def is_itself(row: Row) -> bool:
-    """Whether a row has the hash of what stands in it."""
-    height, wallet_id, kind, body, prev, stated = row
-    # A damaged file may hold anything.
-    made = {type(wallet_id), type(body), type(prev)} == {bytes} and type(kind) is str
-    return made and record_hash(prev, height, Record(kind, wallet_id, body)) == stated
+    """Return True if a row's stored hash matches its contents."""
+    height, wallet_id, kind, body, prev, stored_hash = row
+    # A corrupt file may hold values of any type.
+    well_typed = {type(wallet_id), type(body), type(prev)} == {bytes} and type(kind) is str
+    return well_typed and record_hash(prev, height, Record(kind, wallet_id, body)) == stored_hash
 
 
 def _newest_snapshot(connection: sqlite3.Connection) -> Row | None:
     query = "SELECT height FROM record WHERE kind = 'snapshot' ORDER BY height DESC LIMIT 1"
-    found = connection.execute(query).fetchone()
-    return None if found is None else row_at(connection, found[0])
+    row = connection.execute(query).fetchone()
+    return None if row is None else row_at(connection, row[0])
 
 
 def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> Snapshot:
-    """The snapshot, and every record that it says stands, must be what was written."""
+    """Verify the snapshot and every record that it lists for replay, and return the snapshot."""
     if not is_itself(newest):
         raise _altered(path, newest[0])
     try:
@@ -142,36 +150,40 @@ def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> 
     for row in rows:
         if not is_itself(row):
             raise _altered(path, row[0])
-    kept = read(record)
-    assert isinstance(kept, SnapshotRecord)  # its kind says so
-    if digest_of(row[5] for row in rows) != kept.digest:
+    body = read(record)
+    assert isinstance(body, SnapshotRecord)  # guaranteed by the record's kind
+    if digest_of(row[5] for row in rows) != body.digest:
         raise _altered(path, newest[0])
     return snapshot
 
 
 def _altered(path: Path, height: int) -> StateError:
-    return StateError(f"{path}: record {height} does not follow the one before it; the chain was altered")
+    return StateError(
+        f"{path}: record {height} does not follow the one before it; the record log was altered",
+        code="database-altered",
+    )
 
 
 def hash_at(connection: sqlite3.Connection, height: int) -> bytes:
-    """The hash that the chain had when it held so many records; empty when it holds fewer."""
+    """Return the log's hash after `height` records, or b"" if the log is shorter."""
     if height == 0:
         return GENESIS
-    found = connection.execute("SELECT hash FROM record WHERE height = ?", (height - 1,)).fetchone()
-    return found[0] if found is not None and type(found[0]) is bytes else b""  # damage may put anything there
+    row = connection.execute("SELECT hash FROM record WHERE height = ?", (height - 1,)).fetchone()
+    # a corrupt file may hold any type
+    return row[0] if row is not None and type(row[0]) is bytes else b""
 
 
 def row_at(connection: sqlite3.Connection, height: int) -> Row:
-    """One row; LookupError when there is none."""
+    """Return the row at `height`. Raise LookupError if there is none."""
     query = "SELECT height, wallet_id, kind, body, prev, hash FROM record WHERE height = ?"
-    found: Row | None = connection.execute(query, (height,)).fetchone()
-    if found is None:
+    row: Row | None = connection.execute(query, (height,)).fetchone()
+    if row is None:
         raise LookupError(f"no record {height}")
-    return found
+    return row
 
 
 def stream(connection: sqlite3.Connection, first: int = 0, end: int | None = None) -> Iterator[Row]:
-    """The rows in order from a height on, to the last or up to another height; in bounded pieces."""
+    """Yield the rows from height `first` up to (excluding) `end`, fetching them in small batches."""
     cursor = connection.cursor()
     try:
         query = (
@@ -182,6 +194,6 @@ def stream(connection: sqlite3.Connection, first: int = 0, end: int | None = Non
         while rows := cursor.fetchmany(64):
             yield from rows
     finally:
-        # A reading that an error cut short may be cleared away after the connection, and must not complain then.
+        # After an error, this generator may be finalized when the connection is already closed.
         with suppress(sqlite3.ProgrammingError):
             cursor.close()

@@ -1,7 +1,8 @@
-"""A note beside the database of how far its chain has come, so that an older copy of it is noticed.
+"""The witness file, which stores the log head next to the database in order to detect an accidental rollback.
 
-Written after each commit and not synced: it may lag behind after a loss of power, but never runs ahead. It finds
-a restored older database, a `-wal` file that was deleted or damaged; not both files put back together.
+It is written after each commit but not synced, so after a power failure it may lag behind the log but is never
+ahead. It detects a restored older database and a deleted or damaged `-wal` file, but not a rollback of both
+files together.
 """
 
 from __future__ import annotations
@@ -20,16 +21,16 @@ _BODY = 8 + 32
 _CHECK = 8
 
 NOTE_BYTES = _BODY + _CHECK
-"""The size of a whole note."""
+"""The size of a complete witness file."""
 
 
 class Witness:
-    """The open note of one database."""
+    """The open witness file of one database."""
 
     __slots__ = ("_descriptor", "path")
 
     def __init__(self, database: Path) -> None:
-        """Open the note, making one if there is none; StateError if others may write it."""
+        """Open or create the witness file. Raise StateError if other users can access it."""
         self.path = self.beside(database)
         try:
             self._descriptor = os.open(
@@ -45,28 +46,28 @@ class Witness:
 
     @staticmethod
     def beside(database: Path) -> Path:
-        """Where the note of a database is."""
+        """Return the path of a database's witness file."""
         return database.with_name(database.name + ".head")
 
     def read(self) -> Head:
-        """How far the chain was seen to come; the start of it if there is no whole note."""
+        """Return the stored log head, or the empty log's head if the file is incomplete or corrupt."""
         return self.head_in(os.pread(self._descriptor, NOTE_BYTES + 1, 0))
 
     @staticmethod
     def head_in(raw: bytes) -> Head:
-        """The head that a note says; the start of a chain if it is not a whole note."""
+        """Parse a witness file's bytes. Return the empty log's head if they are incomplete or corrupt."""
         body, check = raw[:_BODY], raw[_BODY:]
         if len(body) != _BODY or check != _checksum(body):
             return Head()
         return Head(int.from_bytes(body[:8], "big"), body[8:])
 
     def write(self, head: Head) -> None:
-        """Note a chain that was just committed; OSError if the disk refuses."""
+        """Store the log head of a commit that has just finished. Raise OSError if the write fails."""
         body = head.height.to_bytes(8, "big") + head.hash
         os.pwrite(self._descriptor, body + _checksum(body), 0)
 
     def close(self) -> None:
-        """Let go of the note; harmless twice."""
+        """Close the file. Safe to call twice."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1

@@ -1,7 +1,8 @@
-"""Letters over ZeroMQ with CURVE: nodes and clients dial out, only the coordinator listens.
+"""Carries messages over ZeroMQ with CURVE. Nodes and clients connect, and only the coordinator listens.
 
-A connection proves a transport key and nothing more; who wrote a letter is shown by its own signature, which
-the machines check. Sending never waits, and what does not fit is refused here before libzmq drops it silently.
+A connection authenticates only a transport key. A message's author is proven by its own signature, which the
+protocol machines check. Sending never blocks, and oversized messages are rejected here because libzmq would
+drop them silently.
 """
 
 from cluster.transport.bucket import Allowance, Bucket

@@ -1,9 +1,9 @@
-"""How many strangers may stand at the door: of the connections that nobody knows yet, only so many stay open.
+"""Limits the number of open connections from unauthenticated peers.
 
-libzmq gives each connection some twenty kilobytes and three seconds before it knows who is there, and sets no bound
-to their number; thousands of them would fill memory, or use up the descriptors that the known ones need. So once there
-are too many, the network address from which most have come loses the one that has stood there longest. An honest
-handshake is over in milliseconds, and seldom comes from where a flood comes from.
+libzmq gives each new connection about 20 kB and three seconds to authenticate, and does not limit their number.
+Thousands of them would exhaust memory or the descriptors that known peers need. Over the limit, the source
+address with the most connections loses its oldest one. An honest handshake takes milliseconds and rarely shares
+an address with a flood.
 """
 
 from __future__ import annotations
@@ -21,56 +21,56 @@ import zmq
 __all__ = ["MOST_UNKNOWN", "Admission", "Waiting", "hang_up", "network_of"]
 
 MOST_UNKNOWN = 256
-"""So many connections may stand open from which no known peer has yet been heard."""
+"""The maximum number of open connections on which no known peer has sent a message yet."""
 
 _WATCHED = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_MONITOR_STOPPED
 _EVENT = struct.Struct("=Hi")
 
 
 class Waiting:
-    """The connections at the door: the address of each, and those of each address in the order they came."""
+    """The unauthenticated connections, indexed by descriptor and by source address in order of arrival."""
 
-    __slots__ = ("_from", "_of")
+    __slots__ = ("_address_of", "_by_address")
 
     def __init__(self) -> None:
-        self._from: dict[int, str] = {}
-        self._of: dict[str, dict[int, None]] = {}
+        self._address_of: dict[int, str] = {}
+        self._by_address: dict[str, dict[int, None]] = {}
 
     def __len__(self) -> int:
-        return len(self._from)
+        return len(self._address_of)
 
     def add(self, descriptor: int, address: str) -> None:
-        """One more has come."""
+        """Track a new connection from `address`."""
         self.discard(descriptor)
-        self._from[descriptor] = address
-        self._of.setdefault(address, {})[descriptor] = None
+        self._address_of[descriptor] = address
+        self._by_address.setdefault(address, {})[descriptor] = None
 
     def discard(self, descriptor: int) -> None:
-        """It has gone, or is known now."""
-        address = self._from.pop(descriptor, None)
+        """Stop tracking a connection that has closed or authenticated."""
+        address = self._address_of.pop(descriptor, None)
         if address is None:
             return
-        del self._of[address][descriptor]
-        if not self._of[address]:
-            del self._of[address]
+        del self._by_address[address][descriptor]
+        if not self._by_address[address]:
+            del self._by_address[address]
 
     def surplus(self) -> int | None:
-        """Take out the one to be hung up on, if there are too many."""
-        if len(self._from) <= MOST_UNKNOWN:
+        """Remove and return the descriptor to disconnect if the limit is exceeded, or return None."""
+        if len(self._address_of) <= MOST_UNKNOWN:
             return None
-        crowd = max(self._of.values(), key=len)
-        oldest = next(iter(crowd))
+        busiest = max(self._by_address.values(), key=len)
+        oldest = next(iter(busiest))
         self.discard(oldest)
         return oldest
 
 
 class Admission:
-    """Watches one listening socket, in a thread of its own; a connection is told by its descriptor."""
+    """Enforces the limit for one listening socket, in its own thread. Connections are identified by descriptor."""
 
     def __init__(
         self, context: zmq.Context[zmq.Socket[bytes]], watched: zmq.Socket[bytes], name: str
     ) -> None:
-        """Call it before the socket listens; `name` is one that no other doorkeeper of this context has."""
+        """Start monitoring `watched`, which must not be bound yet. `name` must be unique within the context."""
         self.turned_away = 0
         self._lock = threading.Lock()
         self._waiting = Waiting()
@@ -78,37 +78,37 @@ class Admission:
         watched.monitor(address, _WATCHED)
         self._events = context.socket(zmq.PAIR)
         self._events.setsockopt(zmq.LINGER, 0)
-        self._events.setsockopt(zmq.RCVHWM, 0)  # a full queue would stop libzmq's own thread
+        self._events.setsockopt(zmq.RCVHWM, 0)  # a full queue would block libzmq's I/O thread
         self._events.connect(address)
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
     @property
     def unknown(self) -> int:
-        """How many connections nobody knows yet."""
+        """The number of unauthenticated connections."""
         with self._lock:
             return len(self._waiting)
 
     def know(self, descriptor: int) -> None:
-        """A known peer was heard over this connection: it stays."""
+        """Exempt a connection from the limit, because a known peer has sent a message on it."""
         with self._lock:
             self._waiting.discard(descriptor)
 
     def join(self) -> None:
-        """Wait for the end of the thread, which comes with the end of the context."""
+        """Wait for the thread, which exits when the context is terminated."""
         self._thread.join(5)
 
     def _run(self) -> None:
         with self._events as events:
             while True:
                 try:
-                    self._take(*_EVENT.unpack(events.recv_multipart()[0]))
+                    self._handle_event(*_EVENT.unpack(events.recv_multipart()[0]))
                 except zmq.ContextTerminated:
                     return
                 except (zmq.ZMQError, struct.error):
                     continue
 
-    def _take(self, event: int, descriptor: int) -> None:
+    def _handle_event(self, event: int, descriptor: int) -> None:
         address = network_of(descriptor) if event == zmq.EVENT_ACCEPTED else None
         with self._lock:
             if address is None:
@@ -122,27 +122,27 @@ class Admission:
 
 
 def hang_up(descriptor: int) -> None:
-    """End a connection by its descriptor; libzmq finds its end, and closes it."""
+    """Shut down a connection by its descriptor. libzmq notices and closes the descriptor."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.shutdown(socket.SHUT_RDWR)
 
 
 def network_of(descriptor: int) -> str | None:
-    """Whom a connection comes from, a whole network of IPv6 as one; None when it has gone already."""
+    """Return a connection's IPv4 source address or IPv6 /64 prefix, or None if it has already closed."""
     try:
         with _borrowed(descriptor) as connection:
             host = str(connection.getpeername()[0])
-            six = connection.family == socket.AF_INET6
+            is_ipv6 = connection.family == socket.AF_INET6
     except OSError:
         return None
-    return IPv6Address(host.partition("%")[0]).packed[:8].hex() if six else host
+    return IPv6Address(host.partition("%")[0]).packed[:8].hex() if is_ipv6 else host
 
 
 @contextmanager
 def _borrowed(descriptor: int) -> Iterator[socket.socket]:
-    """A connection of libzmq's, to look at or to end; OSError when it is none any more.
+    """Yield a duplicate of one of libzmq's sockets. Raise OSError if the descriptor is no longer an IP socket.
 
-    It may have closed just now and its number be another's: at worst an honest peer dials again.
+    The descriptor may have just been closed and reused. At worst, an honest peer has to reconnect.
     """
     with socket.socket(fileno=os.dup(descriptor)) as connection:
         if connection.family not in {socket.AF_INET, socket.AF_INET6}:

@@ -1,4 +1,4 @@
-"""How much one peer may send before anyone spends time on it."""
+"""Per-peer rate limits, applied before any work is spent on a message."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ __all__ = ["DEFAULT_ALLOWANCE", "Allowance", "Bucket", "PeerBuckets"]
 
 @dataclass(frozen=True, slots=True)
 class Allowance:
-    """What one peer may send: so many letters and bytes per second, and so many at once."""
+    """A peer's rate limit: messages and bytes per second, and the burst size of each."""
 
     letters_per_second: float
     letters_at_once: float
@@ -18,36 +18,39 @@ class Allowance:
 
 
 DEFAULT_ALLOWANCE = Allowance(500, 1000, 16 * 1024 * 1024, 64 * 1024 * 1024)
-"""Far above what a busy cluster needs; a flood costs us at most 500 signature checks a second and peer."""
+"""Far above a busy cluster's needs. A flood costs at most 500 signature checks per second and peer."""
 
 EXCESS_PER_SECOND, EXCESS_AT_ONCE = 25.0, 250.0
-"""How many letters beyond that are only dropped; with more, it is a flood, and even reading it costs the others."""
+"""The rate and burst of over-limit messages that are merely dropped.
+
+More counts as a flood, since even reading it slows other peers.
+"""
 
 
 class Bucket:
-    """A token bucket; time is an argument, in seconds on the monotonic clock."""
+    """A token bucket. Callers pass the time, in seconds on the monotonic clock."""
 
-    __slots__ = ("_at", "_held", "_rate", "_size")
+    __slots__ = ("_at", "_tokens", "_rate", "_size")
 
     def __init__(self, rate: float, size: float, now: float) -> None:
         self._rate = rate
         self._size = size
-        self._held = size
+        self._tokens = size
         self._at = now
 
     def refill(self, now: float) -> float:
-        """How many tokens there are at `now`."""
-        self._held = min(self._size, self._held + max(0.0, now - self._at) * self._rate)
+        """Add the tokens earned up to `now` and return the number available."""
+        self._tokens = min(self._size, self._tokens + max(0.0, now - self._at) * self._rate)
         self._at = now
-        return self._held
+        return self._tokens
 
     def spend(self, tokens: float) -> None:
-        """Take tokens that `refill` has just shown to be there."""
-        self._held -= tokens
+        """Remove tokens. The caller must have checked with `refill` that they are available."""
+        self._tokens -= tokens
 
 
 class PeerBuckets:
-    """Both buckets of one peer, and one for what does not fit into them."""
+    """One peer's token buckets for messages, for bytes, and for over-limit messages."""
 
     __slots__ = ("_bytes", "_excess", "_messages", "floods")
 
@@ -58,7 +61,10 @@ class PeerBuckets:
         self._bytes = Bucket(allowance.bytes_per_second, allowance.bytes_at_once, now)
 
     def admit(self, size: int, now: float) -> bool:
-        """Whether one more letter of this size may come in; it is counted only if it may, else it may be a flood."""
+        """Return True and charge the buckets if a message of `size` bytes is within the limits.
+
+        Otherwise return False, and set `floods` if the peer has also used up its excess bucket.
+        """
         if self._messages.refill(now) < 1 or self._bytes.refill(now) < size:
             self.floods = self._excess.refill(now) < 1
             self._excess.spend(0 if self.floods else 1)

@@ -1,4 +1,4 @@
-"""The end that dials out: a node's or a client's connection to one coordinator."""
+"""The outbound connection from a node or client to one coordinator."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, pr
 __all__ = ["LinkState", "NodeEndpoint"]
 
 RECEIVE_AT_ONCE = 256
-"""How many messages one call takes in, so that no flood keeps a caller from its other work."""
+"""The maximum number of messages per `receive` call, so that a flood cannot starve the caller's other work."""
 
 REFUSED_BACKOFF_S = (1.0, 30.0)
-"""How long a refused node waits before it tries again: first, and at most."""
+"""The initial and maximum delay before reconnecting after the coordinator rejected our key."""
 
 STUCK_AFTER_S = 15.0
-"""libzmq gives up a connection for good after some errors, and says nothing; then the socket is rebuilt."""
+"""The idle time after which an unconnected socket is rebuilt. After some errors libzmq silently stops reconnecting."""
 
 ONION_STUCK_AFTER_S = 90.0
-"""The same by a proxy, which may need a minute to find an onion service for the first time."""
+"""STUCK_AFTER_S for onion services, which the proxy may need a minute to find the first time."""
 
 _EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
@@ -45,7 +45,7 @@ _DOWN = frozenset({zmq.EVENT_DISCONNECTED, zmq.EVENT_CLOSED})
 
 
 class LinkState(Enum):
-    """How the connection stands."""
+    """The state of a connection."""
 
     CONNECTING = "connecting"
     CONNECTED = "connected"
@@ -53,7 +53,7 @@ class LinkState(Enum):
 
 
 class NodeEndpoint:
-    """One connection to one coordinator, whose key is pinned; it is kept up for as long as this lives."""
+    """A connection to one coordinator with a pinned key. It reconnects until it is closed."""
 
     def __init__(
         self,
@@ -65,23 +65,23 @@ class NodeEndpoint:
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Start to dial; returns at once.
+        """Start connecting, without blocking.
 
         Args:
             endpoint: `tcp://host:port` of the coordinator.
             server_key: the coordinator's transport key, 32 bytes.
-            secret_key: our own secret transport key, 32 bytes.
-            socks: `host:port` of the SOCKS5 proxy that reaches onion services; "" for Tor's own.
-            allowance: how much the coordinator may send us.
-            clock: seconds on a monotonic clock.
+            secret_key: our secret transport key, 32 bytes.
+            socks: `host:port` of the SOCKS5 proxy for onion services, or "" for Tor's default.
+            allowance: the rate limit for messages from the coordinator.
+            clock: returns seconds on a monotonic clock.
 
         Raises:
-            ConfigError: the endpoint is malformed, or libzmq too old.
-            ValueError: a key has not 32 bytes.
+            ConfigError: the endpoint is malformed, or libzmq is too old.
+            ValueError: a key is not 32 bytes.
         """
         check_libzmq()
         if len(server_key) != 32 or len(secret_key) != 32:
-            raise ValueError("transport keys are 32 bytes")
+            raise ValueError("transport keys must be 32 bytes")
         self._endpoint = check_endpoint(endpoint)
         self._socks = socks
         self._stuck_after_s = ONION_STUCK_AFTER_S if is_onion(endpoint) else STUCK_AFTER_S
@@ -102,41 +102,41 @@ class NodeEndpoint:
 
     @property
     def state(self) -> LinkState:
-        """How the connection stands now."""
+        """The current state of the connection."""
         self._watch()
         return self._state
 
     def connected(self) -> bool:
-        """Whether the handshake is done and the connection is up."""
+        """Return True if the handshake is complete and the connection is up."""
         return self.state is LinkState.CONNECTED
 
     def pollables(self) -> tuple[zmq.Socket[bytes], ...]:
-        """What to poll for reading; ask again before each poll, since a rebuilt connection has other sockets."""
+        """Return the sockets to poll for reading. Call this before each poll, because a rebuild replaces them."""
         return (self._socket, self._monitor)
 
     def receive(self) -> list[Frame]:
-        """The letters that have come, without waiting; what has another form is counted in `dropped`."""
+        """Return the received messages without blocking. Malformed and over-limit ones are counted in `dropped`."""
         self._watch()
-        taken: list[Frame] = []
+        frames: list[Frame] = []
         for _ in range(RECEIVE_AT_ONCE):
             parts = [part.bytes for part in take_message(self._socket)]
             if not parts:
                 break
             if self._admit(parts):
-                taken.append(Frame(self._server_key, parts[0], parts[1]))
+                frames.append(Frame(self._server_key, parts[0], parts[1]))
             else:
                 self.dropped += 1
-        return taken
+        return frames
 
     def send(self, letter: bytes, signature: bytes) -> bool:
-        """Hand a letter to the connection without waiting; False if it is down or its queue is full.
+        """Queue a message without blocking. Return False if the connection is down or its queue is full.
 
         Raises:
-            Oversize: it would not arrive.
+            Oversize: the message exceeds the size limit.
         """
         check_size(letter, signature)
         if self._state is not LinkState.CONNECTED:
-            self._watch()  # else `receive` does, each turn
+            self._watch()  # while connected, `receive` does this on every loop iteration
         try:
             send_message(self._socket, letter, signature)
         except zmq.Again:
@@ -144,9 +144,9 @@ class NodeEndpoint:
         return True
 
     def close(self) -> None:
-        """Hang up; harmless twice."""
+        """Close the connection. Safe to call twice."""
         if not self._context.closed:
-            self._shut()
+            self._close_sockets()
             self._context.destroy(linger=0)
 
     def _open(self) -> None:
@@ -161,33 +161,34 @@ class NodeEndpoint:
         self._socket.connect(self._endpoint)
 
     def _admit(self, parts: list[bytes]) -> bool:
-        """Whether this is a letter and its signature, and not too much."""
+        """Return True if the frames are a message and its signature, and within the rate limit."""
         return (
             self._buckets.admit(sum(map(len, parts)), self._clock())
             and len(parts) == 2
             and fits(len(parts[0]), len(parts[1]))
         )
 
-    def _shut(self) -> None:
+    def _close_sockets(self) -> None:
         self._socket.disable_monitor()
         self._monitor.close(0)
         self._socket.close(0)
 
     def _watch(self) -> None:
-        """Take in what the monitor saw, and rebuild the socket when it is refused or has gone silent."""
+        """Process monitor events, and rebuild the socket if it was refused or is stuck."""
         for _ in range(RECEIVE_AT_ONCE):
             message = take_message(self._monitor)
             if not message:
                 break
-            # zmq_socket_monitor: 16 bits of event, as this machine writes numbers. pyzmq's reader would bring asyncio.
-            self._take(int.from_bytes(message[0].bytes[:2], sys.byteorder))
+            # A zmq_socket_monitor event starts with 16 bits in native byte order. pyzmq's parser would import
+            # asyncio.
+            self._handle_event(int.from_bytes(message[0].bytes[:2], sys.byteorder))
         if self._state is not LinkState.CONNECTED and self._clock() >= self._rebuild_at:
-            self._shut()
+            self._close_sockets()
             self._open()
 
-    def _take(self, event: int) -> None:
+    def _handle_event(self, event: int) -> None:
         if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-            # A ZAP 400 is final for this socket: libzmq does not dial again.
+            # A ZAP 400 is final for this socket: libzmq does not reconnect.
             self._state = LinkState.REFUSED
             self._rebuild_at = self._clock() + self._backoff()
             self._refusals += 1

@@ -1,4 +1,4 @@
-"""What travels: one frame for the letter, one for its signature."""
+"""The wire framing: one ZeroMQ frame for the message and one for its signature."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from cluster.transport.profile import MAX_FRAME_BYTES
 __all__ = ["MAX_LETTER_BYTES", "SIGNATURE_BYTES", "Frame", "Oversize", "check_size"]
 
 SIGNATURE_BYTES = 64
-"""The size of the second frame."""
+"""The size of the signature frame."""
 
 MAX_LETTER_BYTES = MAX_FRAME_BYTES - 1024
-"""The largest letter. libzmq counts CURVE's own bytes too, and drops the connection without a word."""
+"""The maximum message size.
+
+It leaves space for CURVE's overhead, since libzmq silently disconnects on a large frame.
+"""
 
 
 class Oversize(ValueError):
-    """A letter is too large to be sent, or its signature is not 64 bytes."""
+    """A message is too large to send, or its signature is not 64 bytes."""
 
 
 class Frame(Struct, frozen=True):
-    """A letter as it arrived, and the transport key (32 bytes) of the connection that brought it."""
+    """A received message, with the 32-byte transport key of the connection that delivered it."""
 
     peer: bytes
     letter: bytes
@@ -28,11 +31,14 @@ class Frame(Struct, frozen=True):
 
 
 def check_size(letter: bytes, signature: bytes) -> None:
-    """Raises Oversize before libzmq would drop this letter, and the next one with it."""
+    """Raise Oversize if libzmq would drop this message, which would also lose the next one."""
     if not fits(len(letter), len(signature)):
-        raise Oversize(f"a letter of {len(letter)} bytes with a signature of {len(signature)} cannot be sent")
+        raise Oversize(
+            f"cannot send a message of {len(letter)} bytes (limit {MAX_LETTER_BYTES}) "
+            f"with a signature of {len(signature)} bytes (must be {SIGNATURE_BYTES})"
+        )
 
 
 def fits(message_bytes: int, signature_bytes: int) -> bool:
-    """Whether two frames of these sizes can be a letter and its signature."""
+    """Return True if these are valid sizes for a message and its signature."""
     return 0 < message_bytes <= MAX_LETTER_BYTES and signature_bytes == SIGNATURE_BYTES

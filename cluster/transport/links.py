@@ -1,4 +1,4 @@
-"""All connections of one process, by identity key: what the driver sees of the transport."""
+"""The driver's view of the transport: all connections of one process, addressed by identity key."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from cluster.transport.listener import CoordinatorEndpoint
 __all__ = ["Arrived", "BothLinks", "CoordinatorLinks", "Links", "NodeLinks", "Pollable"]
 
 Pollable = zmq.Socket[bytes] | int
-"""What a driver waits for: a socket of ZeroMQ, or any descriptor."""
+"""A ZeroMQ socket or a file descriptor that the driver can poll."""
 
 
 class Arrived(Struct, frozen=True):
-    """A letter, and the identity key that belongs to the connection that brought it."""
+    """A received message, with the identity key of the peer whose connection delivered it."""
 
     sender: bytes
     letter: bytes
@@ -26,36 +26,36 @@ class Arrived(Struct, frozen=True):
 
 
 class Links(Protocol):
-    """All connections of one process, by identity key."""
+    """All connections of one process, addressed by identity key."""
 
     def pollables(self) -> Iterable[Pollable]:
-        """What to poll for reading; asked before each poll."""
+        """Return the sockets to poll for reading. The driver calls this before each poll."""
 
     def receive(self) -> list[Arrived]:
-        """What has come, without waiting."""
+        """Return the received messages without blocking."""
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-        """Hand over without waiting; False if it did not leave."""
+        """Queue a message without blocking. Return False if it could not be queued."""
 
 
 class NodeLinks:
     """A node's or a client's connections, one to each coordinator."""
 
     def __init__(self, endpoints: Mapping[bytes, NodeEndpoint]) -> None:
-        """Take the endpoint of each coordinator, by the coordinator's identity key."""
+        """Wrap `endpoints`, which maps each coordinator's identity key to its connection."""
         self._endpoints = dict(endpoints)
 
     def connected(self) -> tuple[bytes, ...]:
-        """The coordinators (identity keys) that can be reached now."""
+        """Return the identity keys of the coordinators that are currently connected."""
         return tuple(identity for identity, endpoint in self._endpoints.items() if endpoint.connected())
 
     def pollables(self) -> Iterator[zmq.Socket[bytes]]:
-        """What to poll for reading."""
+        """Yield the sockets to poll for reading."""
         for endpoint in self._endpoints.values():
             yield from endpoint.pollables()
 
     def receive(self) -> list[Arrived]:
-        """What has come from any coordinator."""
+        """Return the messages received from all coordinators."""
         return [
             Arrived(identity, frame.letter, frame.signature)
             for identity, endpoint in self._endpoints.items()
@@ -63,31 +63,31 @@ class NodeLinks:
         ]
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-        """Send to a coordinator; False for anybody else."""
+        """Send a message to a coordinator. Return False if the addressee is not a coordinator or is unreachable."""
         endpoint = self._endpoints.get(addressee)
         return endpoint is not None and endpoint.send(letter, signature)
 
     def close(self) -> None:
-        """Hang up."""
+        """Close all connections."""
         for endpoint in self._endpoints.values():
             endpoint.close()
 
 
 class CoordinatorLinks:
-    """A coordinator's connections to everybody in the roster."""
+    """A coordinator's connections to the members of the roster."""
 
     def __init__(self, endpoint: CoordinatorEndpoint, transport_of: Mapping[bytes, bytes]) -> None:
-        """Take the listening endpoint, and the transport key of each identity key."""
+        """Wrap the listening endpoint. `transport_of` maps identity keys to transport keys."""
         self._endpoint = endpoint
         self._transport_of = dict(transport_of)
         self._identity_of = {transport: identity for identity, transport in transport_of.items()}
 
     def pollables(self) -> Iterable[zmq.Socket[bytes]]:
-        """What to poll for reading."""
+        """Return the sockets to poll for reading."""
         return self._endpoint.pollables()
 
     def receive(self) -> list[Arrived]:
-        """What has come from anybody in the roster."""
+        """Return the messages received from members of the roster."""
         return [
             Arrived(self._identity_of[frame.peer], frame.letter, frame.signature)
             for frame in self._endpoint.receive()
@@ -95,33 +95,33 @@ class CoordinatorLinks:
         ]
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-        """Send to somebody in the roster; False if they are not connected."""
+        """Send a message to a member of the roster. Return False if the member is not connected."""
         peer = self._transport_of.get(addressee)
         return peer is not None and self._endpoint.send(peer, letter, signature)
 
     def close(self) -> None:
-        """Hang up on everybody."""
+        """Close all connections."""
         self._endpoint.close()
 
 
 class BothLinks:
-    """Two sets of connections as one: a letter leaves by the first of them that reaches its addressee."""
+    """Two sets of connections combined. A message is sent over the first set that reaches its addressee."""
 
     def __init__(self, first: Links, second: Links) -> None:
-        """Their owners close them."""
+        """Combine two sets of connections. The caller remains responsible for closing them."""
         self._first, self._second = first, second
 
     def pollables(self) -> Iterator[Pollable]:
-        """What to poll for reading."""
+        """Yield the sockets of both sets, to poll for reading."""
         yield from self._first.pollables()
         yield from self._second.pollables()
 
     def receive(self) -> list[Arrived]:
-        """What has come by either."""
+        """Return the messages received on both sets."""
         return self._first.receive() + self._second.receive()
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-        """Send by the first, else by the second; False if neither has them."""
+        """Send over the first set, or else the second. Return False if neither reaches the addressee."""
         return self._first.send(addressee, letter, signature) or self._second.send(
             addressee, letter, signature
         )

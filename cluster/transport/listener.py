@@ -1,4 +1,4 @@
-"""The end that listens: the coordinator's socket, to which known nodes and clients connect."""
+"""The coordinator's listening socket, to which known nodes and clients connect."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ from cluster.transport.zap import AllowSet, ZapHandler
 __all__ = ["CoordinatorEndpoint", "Counters"]
 
 ROUTES_PER_PEER = 4
-"""How many connections of one key an answer may try, the newest first."""
+"""The number of connections per transport key that `send` tries, newest first."""
 
 
 FLOODER_WAITS_S = 10.0
-"""How long a peer that floods is not let in again."""
+"""How long a flooding peer is barred from reconnecting."""
 
 
 @dataclass(slots=True)
 class Counters:
-    """What came in, and why some of it was dropped."""
+    """Traffic counters: messages received, dropped (by reason) and not sent, and peers barred for flooding."""
 
     received: int = 0
     malformed: int = 0
@@ -43,10 +43,11 @@ class Counters:
 
 
 class CoordinatorEndpoint:
-    """A listening socket that hands on letters of known transport keys, and answers to them.
+    """A listening socket that exchanges messages with known transport keys.
 
-    A peer is its transport key (the ZAP User-Id that libzmq puts on every frame), never its routing id. The
-    allow-set is asked again for every message, because refusing a key does not end its live connections.
+    A peer is identified by its transport key (the ZAP User-Id that libzmq attaches to every frame), never by
+    its routing id. The allow set is checked for every message, because revoking a key does not close its
+    connections.
     """
 
     def __init__(
@@ -59,18 +60,18 @@ class CoordinatorEndpoint:
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Listen, and show by dialling in that an unknown key is refused and a known one is not.
+        """Start listening, and check with test connections that only known keys are admitted.
 
         Args:
-            bind: `tcp://address:port`; the port may be `*`.
-            secret_key: our own secret transport key, 32 bytes.
-            allowed: the transport keys (32 bytes) that may connect, each with a label for people.
-            endpoint: where others dial, if not at `bind`: to an onion service the way is long.
-            allowance: how much each peer may send.
-            clock: seconds on a monotonic clock.
+            bind: `tcp://address:port`. The port may be `*`.
+            secret_key: our secret transport key, 32 bytes.
+            allowed: the 32-byte transport keys that may connect, each with a display label.
+            endpoint: the public endpoint, if it differs from `bind`. An onion service gets a longer handshake timeout.
+            allowance: the rate limit for each peer.
+            clock: returns seconds on a monotonic clock.
 
         Raises:
-            ConfigError: the address cannot be listened at, libzmq is too old, or the self-check failed.
+            ConfigError: binding failed, libzmq is too old, or the self-check failed.
         """
         check_libzmq()
         check_endpoint(bind, listen=True)
@@ -81,13 +82,13 @@ class CoordinatorEndpoint:
         self._clock = clock
         self._routes: dict[bytes, list[bytes]] = {}
         self._buckets: dict[bytes, PeerBuckets] = {}
-        self._cut: set[int] = set()
+        self._disconnected: set[int] = set()
         self._waiting: deque[Frame] = deque()
-        # A context of its own: the ZAP handler answers for all sockets of a context.
+        # Use a separate context, because a ZAP handler serves all sockets of its context.
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._zap = ZapHandler(self._context, self._allowed)
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        self._gateway = Admission(self._context, self._socket, "door")
+        self._admission = Admission(self._context, self._socket, "door")
         try:
             self._listen(bind, secret_key, endpoint)
             self._waiting.extend(check_admission(self))
@@ -102,30 +103,32 @@ class CoordinatorEndpoint:
         try:
             self._socket.bind(bind)
         except zmq.ZMQError as error:
-            raise ConfigError(f"cannot listen at {bind}: {(error.strerror or '').lower()}") from None
+            raise ConfigError(
+                f"cannot listen at {bind}: {(error.strerror or '').lower()}", code="cannot-listen"
+            ) from None
         self.address = self._socket.getsockopt_string(zmq.LAST_ENDPOINT).rstrip("\0")
 
     def allow(self, key: bytes, label: str) -> None:
-        """Let this transport key in from now on."""
+        """Allow this transport key to connect."""
         self._allowed.add(key, label)
 
     def revoke(self, key: bytes) -> None:
-        """Shut this transport key out from now on, its live connections included."""
+        """Revoke a transport key. Messages on its open connections are dropped too."""
         self._allowed.discard(key)
         self._routes.pop(key, None)
         self._buckets.pop(key, None)
 
     def label(self, key: bytes) -> str:
-        """What people call this transport key."""
+        """Return the display label of a transport key."""
         return self._allowed.label(key)
 
     def pollables(self) -> tuple[zmq.Socket[bytes], ...]:
-        """What to poll for reading."""
+        """Return the sockets to poll for reading."""
         return (self._socket,)
 
     def receive(self) -> list[Frame]:
-        """The letters that have come, without waiting; the rest is counted in `counters`."""
-        taken = list(self._waiting)
+        """Return the received messages without blocking. Dropped messages are counted in `counters`."""
+        frames = list(self._waiting)
         self._waiting.clear()
         for _ in range(RECEIVE_AT_ONCE):
             try:
@@ -137,16 +140,16 @@ class CoordinatorEndpoint:
                 break
             frame = self._admit(parts)
             if frame is not None:
-                taken.append(frame)
-        return taken
+                frames.append(frame)
+        return frames
 
     def send(self, peer: bytes, letter: bytes, signature: bytes) -> bool:
-        """Hand a letter to the newest connection of this peer without waiting.
+        """Queue a message on the peer's newest connection, without blocking.
 
-        Returns False if it has none, is shut out, or its queue is full.
+        Return False if the peer is not connected, is revoked, or has a full queue.
 
         Raises:
-            Oversize: it would not arrive.
+            Oversize: the message exceeds the size limit.
         """
         check_size(letter, signature)
         for route in tuple(self._routes.get(peer, ())) if peer in self._allowed else ():
@@ -155,7 +158,8 @@ class CoordinatorEndpoint:
             except zmq.Again:
                 break
             except zmq.ZMQError:
-                # EHOSTUNREACH (ROUTER_MANDATORY): that connection is gone; an older one may still stand.
+                # EHOSTUNREACH (ROUTER_MANDATORY): this connection has closed, but an older one may still be
+                # open.
                 self._routes[peer].remove(route)
             else:
                 return True
@@ -163,16 +167,16 @@ class CoordinatorEndpoint:
         return False
 
     def close(self) -> None:
-        """Hang up on everybody; harmless twice."""
+        """Close the socket and all connections. Safe to call twice."""
         if not self._context.closed:
             self._socket.disable_monitor()
             self._socket.close(0)
             self._context.term()
             self._zap.join()
-            self._gateway.join()
+            self._admission.join()
 
     def _admit(self, parts: list[zmq.Frame]) -> Frame | None:
-        """One message after another: who brought it, may they still, not too much, and in two frames."""
+        """Check a message's sender, rate and framing. Return the message, or None if it is dropped."""
         peer = _peer_of(parts[-1])
         if peer is None or peer not in self._allowed:
             self.counters.strangers += 1
@@ -184,7 +188,7 @@ class CoordinatorEndpoint:
         if not buckets.admit(sum(map(len, parts)), now):
             self.counters.flooded += 1
             if buckets.floods:
-                self._put_off(peer, int(parts[-1].get(zmq.SRCFD)))
+                self._bar_flooder(peer, int(parts[-1].get(zmq.SRCFD)))
             return None
         if len(parts) != 3 or not fits(len(parts[1]), len(parts[2])):
             self.counters.malformed += 1
@@ -193,21 +197,24 @@ class CoordinatorEndpoint:
         self.counters.received += 1
         return Frame(peer, parts[1].bytes, parts[2].bytes)
 
-    def _put_off(self, peer: bytes, descriptor: int) -> None:
-        """Hang up on a flood: reading and dropping it letter by letter would still slow the others down."""
+    def _bar_flooder(self, peer: bytes, descriptor: int) -> None:
+        """Disconnect a flooding peer and bar it for a while.
+
+        Even reading and dropping its messages slows other peers.
+        """
         if not self._allowed.is_put_off(peer):
             self.counters.put_off += 1
-            self._cut.clear()
+            self._disconnected.clear()
             self._allowed.put_off(peer, FLOODER_WAITS_S)
-        if descriptor not in self._cut:  # what was read before it was cut may still come out of the queue
-            self._cut.add(descriptor)
+        if descriptor not in self._disconnected:  # messages read before the disconnect may still be queued
+            self._disconnected.add(descriptor)
             hang_up(descriptor)
 
     def _store_route(self, peer: bytes, route: bytes, part: zmq.Frame) -> None:
         routes = self._routes.setdefault(peer, [])
         if routes[:1] == [route]:
             return
-        self._gateway.know(int(part.get(zmq.SRCFD)))
+        self._admission.know(int(part.get(zmq.SRCFD)))
         if route in routes:
             routes.remove(route)
         routes.insert(0, route)
@@ -215,7 +222,7 @@ class CoordinatorEndpoint:
 
 
 def _peer_of(part: zmq.Frame) -> bytes | None:
-    """The transport key that ZAP accepted for the connection of this frame."""
+    """Return the transport key that ZAP authenticated for this frame's connection, or None."""
     try:
         peer = bytes.fromhex(str(part.get("User-Id")))
     except (zmq.ZMQError, ValueError, KeyError):

@@ -1,6 +1,7 @@
-"""Whole messages to and from a socket, without waiting.
+"""Non-blocking send and receive of multipart ZeroMQ messages.
 
-pyzmq's own helpers compute with enums, and say "nothing there" by an exception: both cost more than the letter.
+pyzmq's own helpers use enum arithmetic and raise an exception when nothing is queued. Both cost more than
+handling the message.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ _READABLE = int(zmq.POLLIN)
 
 
 def take_message(socket: zmq.Socket[bytes]) -> list[zmq.Frame]:
-    """The frames of the next one; empty if none has come."""
+    """Return the frames of the next message, or an empty list if none is queued."""
     if not zmq.zmq_poll([(socket, _READABLE)], 0):
         return []
     parts = [socket.recv(_NOW, copy=False)]
@@ -22,7 +23,7 @@ def take_message(socket: zmq.Socket[bytes]) -> list[zmq.Frame]:
 
 
 def send_message(socket: zmq.Socket[bytes], *parts: bytes) -> None:
-    """Hand one over; zmq.Again if there is no room."""
+    """Queue a multipart message. Raise zmq.Again if the queue is full."""
     for part in parts[:-1]:
         socket.send(part, _MORE)
     socket.send(parts[-1], _NOW)

@@ -1,4 +1,4 @@
-"""Under which address other devices in the same network may reach this machine."""
+"""Finds the address at which other devices on the local network can reach this machine."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ import sys
 __all__ = ["own_address"]
 
 _SIOCGIFADDR = 0x8915 if sys.platform == "linux" else 0xC0206921
-_INNER = ("lo", "docker", "br-", "veth", "virbr", "vmnet", "bridge")
-"""Interfaces behind which only this machine itself is."""
+_INTERNAL_INTERFACES = ("lo", "docker", "br-", "veth", "virbr", "vmnet", "bridge")
+"""Name prefixes of loopback, container and virtual machine interfaces, which other devices cannot reach."""
 
 
 def own_address() -> str:
-    """The IPv4 address of the first interface that leads to others; "" if there is none. Nothing is sent."""
+    """Return the IPv4 address of the first external interface, or "" if there is none. No packet is sent."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
-            if name.startswith(_INNER):
+            if name.startswith(_INTERNAL_INTERFACES):
                 continue
             try:
                 answer = fcntl.ioctl(probe, _SIOCGIFADDR, struct.pack("16s16x", name.encode()[:15]))
             except OSError:
-                continue  # it has none
+                continue  # the interface has no IPv4 address
             address = ipaddress.IPv4Address(answer[20:24])
             if not (address.is_loopback or address.is_link_local or address.is_unspecified):
                 return str(address)

@@ -1,7 +1,7 @@
-"""The line over which devices meet for the first time: question and answer, under a key that the invitation holds.
+"""The request-reply transport for pairing, encrypted to the server key in the invitation.
 
-Nobody's key is known yet, so there is no list of those who may connect: who has the invitation may speak. What is said
-is signed, and no secret passes.
+The participants' keys are not known yet, so there is no allow list: anyone with the invitation may connect. The
+messages are signed and contain no secrets.
 """
 
 from __future__ import annotations
@@ -27,24 +27,24 @@ from cluster.transport.profile import (
 
 __all__ = ["PairingListener", "PairingConnection"]
 
-_GATEWAY_OPTIONS = {**COMMON_OPTIONS, zmq.SocketOption.CURVE_SERVER: 1, zmq.SocketOption.LINGER: 500}
-"""The last answer, after which the door closes, must still leave."""
+_SERVER_OPTIONS = {**COMMON_OPTIONS, zmq.SocketOption.CURVE_SERVER: 1, zmq.SocketOption.LINGER: 500}
+"""The socket options of the pairing server. LINGER lets the last reply go out after the socket is closed."""
 
 
 ONION_S = 60.0
-"""So much longer it may take until an onion service is found and answers."""
+"""The extra time allowed for finding an onion service and getting its reply."""
 
 
 class PairingListener:
-    """The end that listens."""
+    """The pairing server's listening socket."""
 
     def __init__(self, bind: str, secret_key: bytes, endpoint: str = "") -> None:
-        """Listen at `tcp://address:port`, where others reach it as `endpoint`; ConfigError if that cannot be."""
+        """Listen at `bind` (`tcp://address:port`), publicly reached as `endpoint`. Raise ConfigError on failure."""
         check_libzmq()
         check_endpoint(bind, listen=True)
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        prepare(self._socket, patiently(_GATEWAY_OPTIONS, endpoint), bind)
+        prepare(self._socket, patiently(_SERVER_OPTIONS, endpoint), bind)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, secret_key)
         try:
             self._socket.bind(bind)
@@ -52,12 +52,13 @@ class PairingListener:
             self.close()
             reason = (error.strerror or "").lower()
             raise ConfigError(
-                f"cannot listen at {bind} ({reason}): --listen HOST:PORT names another address or port, and --bind "
-                "where to listen if others reach this machine under an address that is not its own"
+                f"cannot listen at {bind} ({reason}); choose another address or port with --listen HOST:PORT, or use "
+                "--bind if others reach this machine at an address that is not its own",
+                code="cannot-listen",
             ) from None
 
     def answer(self, receive: Callable[[bytes], bytes], wait_ms: int) -> None:
-        """Answer what has come, and wait so long for it at most."""
+        """Wait up to `wait_ms` for one request, and reply with the result of `receive`."""
         if not self._socket.poll(wait_ms):
             return
         try:
@@ -65,10 +66,10 @@ class PairingListener:
             if len(parts) == 2:
                 self._socket.send_multipart([parts[0], receive(parts[1])], zmq.DONTWAIT)
         except zmq.ZMQError:
-            return  # who asked has gone, or does not read: they ask again
+            return  # the requester disconnected or is not reading, and will retry
 
     def close(self) -> None:
-        """Hang up on everybody."""
+        """Close the socket and all connections."""
         self._socket.close()
         self._context.term()
 
@@ -82,12 +83,13 @@ class PairingListener:
 
 
 class PairingConnection:
-    """The end that dials."""
+    """A participant's connection to the pairing server."""
 
     def __init__(self, endpoint: str, server_key: bytes, own_secret: bytes, socks: str = "") -> None:
-        """Begin to dial `tcp://host:port`, whose CURVE key this is; `own_secret` are 32 random bytes.
+        """Start connecting to `tcp://host:port`, whose CURVE key is `server_key`.
 
-        `socks` is the proxy (`host:port`) that reaches onion services; "" for Tor's own.
+        `own_secret` is 32 random bytes. `socks` is the proxy (`host:port`) for onion services, or "" for Tor's
+        default.
         """
         check_libzmq()
         check_endpoint(endpoint)
@@ -98,22 +100,25 @@ class PairingConnection:
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, own_secret)
         self._socket.setsockopt(zmq.CURVE_PUBLICKEY, crypto_scalarmult_base(own_secret))
         self._socket.connect(endpoint)
-        self._longer_s = ONION_S if is_onion(endpoint) else 0.0
+        self._extra_timeout_s = ONION_S if is_onion(endpoint) else 0.0
 
     def ask(self, message: bytes, patience_s: float) -> bytes:
-        """Say something and wait for the answer; PeerError when there is none in time, longer for an onion service."""
-        patience_s += self._longer_s
+        """Send a request and return the reply.
+
+        Raise PeerError after `patience_s`, plus ONION_S for an onion service.
+        """
+        patience_s += self._extra_timeout_s
         end = time.monotonic() + patience_s
         while self._socket.poll(0):
-            self._socket.recv_multipart()  # an answer that came too late
+            self._socket.recv_multipart()  # discard a late reply to an earlier request
         if self._socket.poll(int(patience_s * 1000), zmq.POLLOUT):
             self._socket.send(message)
             if self._socket.poll(max(0, int((end - time.monotonic()) * 1000))):
                 return self._socket.recv_multipart()[0]
-        raise PeerError("nobody answers")
+        raise PeerError("no reply from the pairing server", code="pairing-server-unreachable")
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._socket.close(0)
         self._context.term()
 

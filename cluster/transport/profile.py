@@ -1,7 +1,7 @@
-"""The socket profile: every option of every socket in one table, set before use and read back.
+"""All ZeroMQ socket options, which are set before use and then read back, and the syntax of endpoints.
 
-ZAP_DOMAIN and ZAP_ENFORCE_DOMAIN belong together: without both, a CURVE server admits every key.
-ROUTER_HANDOVER stays off: with it, a peer that claims a routing id takes over the other's connection.
+ZAP_DOMAIN and ZAP_ENFORCE_DOMAIN are both required: without them a CURVE server admits every key.
+ROUTER_HANDOVER must stay off, or a peer could take over another peer's connection by claiming its routing id.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ __all__ = [
 ]
 
 LIBZMQ_FLOOR = (4, 3, 5)
-"""Older ones have known faults in CURVE and in ZAP."""
+"""The minimum libzmq version. Older versions have known bugs in CURVE and ZAP."""
 
 MAX_FRAME_BYTES = 1024 * 1024
-"""The largest frame on the wire."""
+"""The maximum size of a frame on the wire."""
 
 ZAP_DOMAIN = b"assent"
-"""Not empty: an empty one switches authentication off."""
+"""The ZAP domain. An empty domain would disable authentication."""
 
 Options = Mapping[zmq.SocketOption, int | bytes]
 
@@ -53,7 +53,7 @@ COMMON_OPTIONS: Options = {
     zmq.SocketOption.HEARTBEAT_TIMEOUT: 5_000,
     zmq.SocketOption.HEARTBEAT_TTL: 8_000,
 }
-"""Both sides: bounded frames and queues, nothing lingers, a silent peer is found out."""
+"""Options for both sides: bounded frames and queues, no lingering, and heartbeats to detect a dead peer."""
 
 ROUTER_OPTIONS: Options = {
     **COMMON_OPTIONS,
@@ -64,7 +64,7 @@ ROUTER_OPTIONS: Options = {
     zmq.SocketOption.ROUTER_HANDOVER: 0,
     zmq.SocketOption.BACKLOG: 128,
 }
-"""The coordinator: known keys only, and a letter to nobody is an error and not silence."""
+"""The coordinator's options: admit only known keys, and report an unroutable message instead of dropping it."""
 
 DEALER_OPTIONS: Options = {
     **COMMON_OPTIONS,
@@ -73,65 +73,76 @@ DEALER_OPTIONS: Options = {
     zmq.SocketOption.RECONNECT_IVL_MAX: 5_000,
     zmq.SocketOption.CONNECT_TIMEOUT: 3_000,
 }
-"""Nodes and clients: queue only for a finished connection; libzmq adds the jitter to the interval itself."""
+"""Options for nodes and clients: queue only on a completed connection. libzmq adds jitter to the reconnect interval."""
 
 TOR = "127.0.0.1:9050"
-"""Where Tor's own SOCKS5 proxy listens, unless its owner chose otherwise."""
+"""The default address of Tor's SOCKS5 proxy."""
 
 PATIENCE_MS = 20_000
-"""How long a handshake with an onion service may take: three times there and back, by six machines each time."""
+"""The handshake timeout for an onion service, where each of three round trips crosses six relays."""
 
 NOT_READABLE = frozenset({zmq.SocketOption.ROUTER_MANDATORY, zmq.SocketOption.ROUTER_HANDOVER})
-"""libzmq lets nobody read these back; tests show what they do instead."""
+"""Options that libzmq cannot read back. Tests check their effect instead."""
 
 ANY_PORT = "*"
-"""Stands for a port that the system chooses; only where one listens."""
+"""The port value that lets the system choose a port. It is valid only for listening."""
 
 
 def check_libzmq(version: tuple[int, ...] | None = None) -> None:
-    """Raises ConfigError unless libzmq is new enough and knows CURVE."""
-    found = zmq.zmq_version_info() if version is None else version
-    if tuple(found) < LIBZMQ_FLOOR:
-        shown = ".".join(map(str, found))
-        raise ConfigError(f"libzmq {shown} is too old; 4.3.5 or newer is needed (install a newer pyzmq)")
+    """Raise ConfigError unless libzmq is recent enough and supports CURVE."""
+    actual = zmq.zmq_version_info() if version is None else version
+    if tuple(actual) < LIBZMQ_FLOOR:
+        shown = ".".join(map(str, actual))
+        raise ConfigError(
+            f"libzmq {shown} is too old; 4.3.5 or newer is needed (install a newer pyzmq)",
+            code="libzmq-unsupported",
+        )
     if not zmq.has("curve"):
-        raise ConfigError("this libzmq was built without CURVE; install another pyzmq")
+        raise ConfigError(
+            "this libzmq was built without CURVE; install another pyzmq", code="libzmq-unsupported"
+        )
 
 
 def prepare(socket: zmq.Socket[bytes], options: Options, endpoint: str) -> None:
-    """Set all options and read them back; ConfigError if libzmq kept another value.
+    """Set the socket options and read them back. Raise ConfigError if libzmq did not apply one.
 
-    IPv6 is on only for an IPv6 address: libzmq tries a single address of a name, and it must be the likely one.
+    IPv6 is enabled only for an IPv6 address, because libzmq tries only one of a host name's addresses, and that
+    should be the one most likely to work.
     """
     options = {**options, zmq.SocketOption.IPV6: int("[" in endpoint)}
     for option, value in options.items():
         socket.setsockopt(option, value)
     for option, value in options.items():
-        if option not in NOT_READABLE and _plain(socket.getsockopt(option)) != value:
-            raise ConfigError(f"libzmq did not accept {option.name}; refusing to start without it")
+        if option not in NOT_READABLE and _without_nul(socket.getsockopt(option)) != value:
+            raise ConfigError(
+                f"libzmq did not accept {option.name}; refusing to start without it",
+                code="libzmq-unsupported",
+            )
 
 
 def prepare_connecting(socket: zmq.Socket[bytes], endpoint: str, socks: str = "") -> None:
-    """As `prepare`, for an end that dials: an onion service by a SOCKS5 proxy, which alone can find its name."""
+    """Set the options of an outbound socket. Onion services go through the SOCKS5 proxy, which resolves their names."""
     if not is_onion(endpoint):
         prepare(socket, DEALER_OPTIONS, endpoint)
         return
-    by = socks or TOR
-    prepare(socket, {**patiently(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: by.encode()}, by)
+    proxy = socks or TOR
+    prepare(
+        socket, {**patiently(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: proxy.encode()}, proxy
+    )
 
 
 def patiently(options: Options, endpoint: str) -> Options:
-    """The options of either end, with more time for the handshake where the endpoint is an onion service."""
+    """Return `options`, with a longer handshake timeout if `endpoint` is an onion service."""
     return {**options, zmq.SocketOption.HANDSHAKE_IVL: PATIENCE_MS} if is_onion(endpoint) else options
 
 
 def is_onion(endpoint: str) -> bool:
-    """Whether an endpoint is an onion service, whose name no name server must be asked for."""
-    found = _ENDPOINT.fullmatch(endpoint)
-    return found is not None and (found["host"] or "").lower().rstrip(".").endswith(".onion")
+    """Return True if the endpoint is an onion service, whose name must never be sent to DNS."""
+    match = _ENDPOINT.fullmatch(endpoint)
+    return match is not None and (match["host"] or "").lower().rstrip(".").endswith(".onion")
 
 
-def _plain(value: int | bytes) -> int | bytes:
+def _without_nul(value: int | bytes) -> int | bytes:
     return value.rstrip(b"\0") if isinstance(value, bytes) else value
 
 
@@ -142,34 +153,37 @@ _NAME = re.compile(r"(?!-)[0-9A-Za-z-]{1,63}(?<!-)(\.(?!-)[0-9A-Za-z-]{1,63}(?<!
 
 
 def check_endpoint(text: str, *, listen: bool = False) -> str:
-    """The endpoint itself if it is `tcp://host:port`, with an IPv4 address, a name or an IPv6 address in brackets.
+    """Validate and return a `tcp://host:port` endpoint. The host is a name, IPv4 address or bracketed IPv6 address.
 
     Args:
-        text: what a user or a roster wrote.
-        listen: an address to listen on: a number rather than a name, and the port may be `*`.
+        text: the endpoint, from a user or a roster.
+        listen: validate a bind address, whose host must be numeric and whose port may be `*`.
 
     Raises:
-        ConfigError: it is anything else.
+        ConfigError: the endpoint is invalid.
     """
-    found = _ENDPOINT.fullmatch(text) if len(text) <= 300 else None
-    wanted = "tcp://ADDRESS:PORT" if listen else "tcp://HOST:PORT"
-    fault = ConfigError(f"'{text[:80]}' is not an endpoint; write {wanted}, an IPv6 address in brackets")
-    if found is None:
+    match = _ENDPOINT.fullmatch(text) if len(text) <= 300 else None
+    syntax = "tcp://ADDRESS:PORT" if listen else "tcp://HOST:PORT"
+    fault = ConfigError(
+        f"'{text[:80]}' is not an endpoint; write {syntax}, with an IPv6 address in brackets",
+        code="invalid-endpoint",
+    )
+    if match is None:
         raise fault
-    if found["port"] == ANY_PORT:
+    if match["port"] == ANY_PORT:
         if not listen:
             raise fault
-    elif not 0 < int(found["port"]) <= 65_535:
+    elif not 0 < int(match["port"]) <= 65_535:
         raise fault
-    if not _host_is_sound(found["six"], found["host"], listen):
+    if not _is_valid_host(match["six"], match["host"], listen):
         raise fault
     return text
 
 
-def _host_is_sound(six: str | None, host: str | None, listen: bool) -> bool:
+def _is_valid_host(ipv6: str | None, host: str | None, listen: bool) -> bool:
     try:
-        if six is not None:
-            ipaddress.IPv6Address(six)
+        if ipv6 is not None:
+            ipaddress.IPv6Address(ipv6)
             return True
         assert host is not None
         if host.replace(".", "").isdigit():
@@ -181,18 +195,18 @@ def _host_is_sound(six: str | None, host: str | None, listen: bool) -> bool:
 
 
 def listening_at(endpoint: str) -> str:
-    """Where to listen to be reached at an endpoint: at its address, or for a name at every address of this machine.
+    """Return the bind address for a public endpoint: its IP address, or all interfaces for a host name.
 
-    Behind an onion service only this machine's own Tor dials in.
+    `localhost` and onion services bind to loopback, since only the local Tor daemon connects to the latter.
     """
-    found = _ENDPOINT.fullmatch(endpoint)
-    if found is None or _host_is_sound(found["six"], found["host"], listen=True):
+    match = _ENDPOINT.fullmatch(endpoint)
+    if match is None or _is_valid_host(match["six"], match["host"], listen=True):
         return endpoint
-    only_here = found["host"] == "localhost" or is_onion(endpoint)
-    address = "127.0.0.1" if only_here else "0.0.0.0"  # noqa: S104 -- only known keys are let in
-    return f"tcp://{address}:{found['port']}"
+    is_local = match["host"] == "localhost" or is_onion(endpoint)
+    address = "127.0.0.1" if is_local else "0.0.0.0"  # noqa: S104 -- only known keys are let in
+    return f"tcp://{address}:{match['port']}"
 
 
 def loopback_of(address: str) -> str:
-    """Where this machine reaches a socket that listens at `address`, even if that is every address."""
+    """Return an address at which this machine can connect to a socket bound to `address`, even a wildcard."""
     return address.replace("tcp://0.0.0.0:", "tcp://127.0.0.1:").replace("tcp://[::]:", "tcp://[::1]:")

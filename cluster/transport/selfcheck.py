@@ -1,7 +1,7 @@
-"""Before a coordinator serves anybody it dials itself: a stranger must be refused, a known key let in.
+"""The coordinator's start-up check: it connects to itself to prove that only known keys are admitted.
 
-One forgotten socket option and CURVE admits every key without a word; this finds it at start, on the very
-socket that will be used.
+With one socket option missing, CURVE silently admits every key. The check runs on the same socket that then
+serves the peers.
 """
 
 from __future__ import annotations
@@ -21,53 +21,56 @@ from cluster.transport.profile import loopback_of
 __all__ = ["Checked", "check_admission"]
 
 PATIENCE_S = 5.0
-"""How long each part of the check may take."""
+"""The timeout of each part of the check."""
 
 
 class Checked(Protocol):
-    """What the check needs of an endpoint."""
+    """The part of a listening endpoint that the check uses."""
 
     address: str
     public_key: bytes
 
     def allow(self, key: bytes, label: str) -> None:
-        """Let this transport key in from now on."""
+        """Allow this transport key to connect."""
 
     def revoke(self, key: bytes) -> None:
-        """Shut this transport key out from now on."""
+        """Revoke a transport key."""
 
     def receive(self) -> list[Frame]:
-        """The letters that have come, without waiting."""
+        """Return the received messages without blocking."""
 
     def pollables(self) -> tuple[zmq.Socket[bytes], ...]:
-        """What to poll for reading."""
+        """Return the sockets to poll for reading."""
 
 
 def check_admission(endpoint: Checked) -> list[Frame]:
-    """Dial in with an unknown key and with a known one, then revoke the known one.
+    """Connect with an unknown key and with a known key, then revoke the known key.
 
-    Returns what others sent in the meantime, which is not lost.
+    Returns:
+        the messages that real peers sent during the check, for the caller to deliver.
 
     Raises:
-        ConfigError: a stranger was let in, a known key was not, or a revoked one was still heard.
+        ConfigError: the unknown key was admitted, the known key was not, or the revoked key could still send.
     """
-    _check_stranger(endpoint)
+    _check_unknown(endpoint)
     return _check_known(endpoint)
 
 
-def _check_stranger(endpoint: Checked) -> None:
+def _check_unknown(endpoint: Checked) -> None:
     probe = NodeEndpoint(loopback_of(endpoint.address), endpoint.public_key, os.urandom(32))
     try:
-        state = _settled(probe)
+        state = _await_handshake(probe)
     finally:
         probe.close()
     if state is LinkState.CONNECTED:
         raise ConfigError(
-            "self-check failed: the coordinator's socket let an unknown key in; refusing to start"
+            "self-check failed: the coordinator's socket admitted an unknown key; refusing to start",
+            code="self-check-failed",
         )
     if state is not LinkState.REFUSED:
         raise ConfigError(
-            "self-check failed: the coordinator's own socket cannot be reached; refusing to start"
+            "self-check failed: the coordinator's own socket cannot be reached; refusing to start",
+            code="self-check-failed",
         )
 
 
@@ -78,29 +81,36 @@ def _check_known(endpoint: Checked) -> list[Frame]:
     endpoint.allow(key, "self-check")
     probe = NodeEndpoint(loopback_of(endpoint.address), endpoint.public_key, secret)
     try:
-        if _settled(probe) is not LinkState.CONNECTED or not _heard(endpoint, probe, key, others, PATIENCE_S):
-            raise ConfigError("self-check failed: a known key does not get through; refusing to start")
+        if _await_handshake(probe) is not LinkState.CONNECTED or not _is_delivered(
+            endpoint, probe, key, others, PATIENCE_S
+        ):
+            raise ConfigError(
+                "self-check failed: a known key was not admitted; refusing to start", code="self-check-failed"
+            )
         endpoint.revoke(key)
-        if _heard(endpoint, probe, key, others, 0.05):
-            raise ConfigError("self-check failed: a revoked key is still heard; refusing to start")
+        if _is_delivered(endpoint, probe, key, others, 0.05):
+            raise ConfigError(
+                "self-check failed: a revoked key can still send messages; refusing to start",
+                code="self-check-failed",
+            )
     finally:
         endpoint.revoke(key)
         probe.close()
     return others
 
 
-def _settled(probe: NodeEndpoint) -> LinkState:
-    """The state of a connection once it has one."""
+def _await_handshake(probe: NodeEndpoint) -> LinkState:
+    """Wait up to PATIENCE_S for the probe to connect or be refused, and return its state."""
     end = time.monotonic() + PATIENCE_S
     while probe.state is LinkState.CONNECTING and time.monotonic() < end:
         _wait(probe.pollables(), end)
     return probe.state
 
 
-def _heard(
+def _is_delivered(
     endpoint: Checked, probe: NodeEndpoint, key: bytes, others: list[Frame], patience_s: float
 ) -> bool:
-    """Whether a letter of the probe comes out of the endpoint in time."""
+    """Send a message from the probe, and return True if the endpoint delivers it within `patience_s`."""
     end = time.monotonic() + patience_s
     if not probe.send(b"self-check", bytes(SIGNATURE_BYTES)):
         return False

@@ -1,8 +1,8 @@
-"""Who may connect: the set of known transport keys, and the ZAP handler that asks it for every connection.
+"""Connection authentication: the set of allowed transport keys, and the ZAP handler that consults it.
 
-The handler is our own because the one in pyzmq for asyncio dies on the first exception and then nobody can
-connect. It runs in a thread of its own on a ROUTER socket, which, unlike a REP socket, no malformed request
-can bring out of step.
+pyzmq's asyncio handler dies on its first exception, after which nobody can connect, so this module has its own.
+It runs in its own thread on a ROUTER socket, which, unlike a REP socket, cannot be desynchronized by a
+malformed request.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ _KEY_BYTES = 32
 
 
 class AllowSet:
-    """The transport keys that may connect, each with a label for people; safe to use from two threads."""
+    """The thread-safe set of transport keys that may connect, each with a display label."""
 
-    __slots__ = ("_clock", "_labels", "_later", "_lock")
+    __slots__ = ("_clock", "_labels", "_barred_until", "_lock")
 
     def __init__(self, allowed: Mapping[bytes, str], clock: Callable[[], float] = time.monotonic) -> None:
         self._lock = threading.Lock()
         self._clock = clock
-        self._later: dict[bytes, float] = {}
+        self._barred_until: dict[bytes, float] = {}
         self._labels: dict[bytes, str] = {}
         for key, label in allowed.items():
             self.add(key, label)
@@ -39,38 +39,38 @@ class AllowSet:
             return key in self._labels
 
     def add(self, key: bytes, label: str) -> None:
-        """Let this key in from now on; ValueError unless it has 32 bytes."""
+        """Allow a key. Raise ValueError unless it is 32 bytes."""
         if len(key) != _KEY_BYTES:
-            raise ValueError("a transport key is 32 bytes")
+            raise ValueError("a transport key must be 32 bytes")
         with self._lock:
             self._labels[key] = label
 
     def discard(self, key: bytes) -> None:
-        """Let this key in no more; what its live connections still bring is dropped."""
+        """Revoke a key. The listener also drops messages on the key's open connections."""
         with self._lock:
             self._labels.pop(key, None)
 
     def put_off(self, key: bytes, seconds: float) -> None:
-        """Let this key in again only after so long; what its live connections bring is for the caller to drop."""
+        """Refuse new connections from a key for `seconds`. The caller must deal with its open connections."""
         with self._lock:
-            self._later[key] = self._clock() + seconds
+            self._barred_until[key] = self._clock() + seconds
 
     def is_put_off(self, key: bytes) -> bool:
-        """Whether this key has to wait."""
+        """Return True if the key is temporarily barred from connecting."""
         with self._lock:
-            if self._later.get(key, 0.0) > self._clock():
+            if self._barred_until.get(key, 0.0) > self._clock():
                 return True
-            self._later.pop(key, None)
+            self._barred_until.pop(key, None)
             return False
 
     def label(self, key: bytes) -> str:
-        """What people call this key; a short hex form for a stranger."""
+        """Return the key's display label, or a short hex label if the key is unknown."""
         with self._lock:
-            return self._labels.get(key, f"stranger {key.hex()[:8]}")
+            return self._labels.get(key, f"unknown peer {key.hex()[:8]}")
 
 
 class ZapHandler:
-    """Answers every ZAP request of one ZeroMQ context: 200 for a known CURVE key, 300 for later, 400 else."""
+    """Answers the ZAP requests of one ZeroMQ context: 200 for an allowed key, 300 for a barred key, otherwise 400."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], allowed: AllowSet) -> None:
         self._allowed = allowed
@@ -84,7 +84,7 @@ class ZapHandler:
         self._thread.start()
 
     def join(self) -> None:
-        """Wait for the end of the thread, which comes with the end of the context."""
+        """Wait for the thread, which exits when the context is terminated."""
         self._thread.join(5)
 
     def _run(self) -> None:
@@ -98,7 +98,7 @@ class ZapHandler:
                     continue
 
     def _answer(self, socket: zmq.Socket[bytes], request: list[bytes]) -> None:
-        """Nothing that comes in may end the thread: without it nobody could connect any more."""
+        """Reply to one request. No input may kill this thread, or nobody could connect any more."""
         try:
             reply = self._reply(request)
             if reply is None:
@@ -111,7 +111,7 @@ class ZapHandler:
             self.malformed += 1
 
     def _reply(self, request: list[bytes]) -> list[bytes] | None:
-        """One reply (RFC 27), or None for what is not a request."""
+        """Return the ZAP reply (RFC 27), or None if the request is malformed."""
         if len(request) < 8 or request[1] != b"":
             return None
         envelope, (version, request_id, domain, _, _, mechanism), credentials = (
@@ -125,7 +125,7 @@ class ZapHandler:
             and credentials[0] in self._allowed
         )
         if known and self._allowed.is_put_off(credentials[0]):
-            # Not final, as a 400 would be: libzmq dials again by itself.
+            # Unlike 400, status 300 is temporary, so libzmq reconnects by itself.
             return [*envelope, b"1.0", request_id, b"300", b"later", b"", b""]
         if known:
             self.accepted += 1
