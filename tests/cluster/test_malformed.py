@@ -371,7 +371,7 @@ def test_a_reader_answers_malformed_bytes_with_its_own_error(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     door = DOORS[name]()
-    monkeypatch.setattr(sealed, "_stretched", lambda passphrase, salt, cost: tagged_hash("test", passphrase))
+    monkeypatch.setattr(sealed, "_derive_key", lambda passphrase, salt, cost: tagged_hash("test", passphrase))
     for good in (
         door.good if name not in {"public part", "record", "sealed", "store reply", "store object"} else ()
     ):

@@ -53,7 +53,7 @@ DOORS = {
     "SeedPhrase.entropy",
     "seal_seed",
     "passphrase_bytes",
-    "_stretched",
+    "_derive_key",
 }
 """Where a secret is plain bytes for a few lines; each is short, and calls nothing of ours that could fail with it."""
 

@@ -55,7 +55,7 @@ def test_every_flipped_byte_is_found(blob: bytes, monkeypatch: pytest.MonkeyPatc
             unseal(bytes(damaged), b"correct horse", purpose="seed")
     # With the checksum put right, as a forger would, the bounds and the tag still find each one.
     monkeypatch.setattr(
-        sealed, "_stretched", lambda passphrase, salt, cost: sealed._checksum(salt + repr(cost).encode()) * 4
+        sealed, "_derive_key", lambda passphrase, salt, cost: sealed._checksum(salt + repr(cost).encode()) * 4
     )
     body = sealed_seed()[:-8]
     for place in range(len(body)):

@@ -60,7 +60,7 @@ class Watching:
 
 @pytest.fixture
 def watching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Watching]:
-    monkeypatch.setattr(chain_watch, "_LOOK_EVERY_S", 0.02)
+    monkeypatch.setattr(chain_watch, "_POLL_INTERVAL_S", 0.02)
     monkeypatch.setattr(chain_watch, "_spent", lambda book, txid: txid)  # on paper no transaction can be read
     chain: Any = PaperChain()
     chain.where = "paper"

@@ -160,7 +160,7 @@ def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
     slept: list[float] = []
     monkeypatch.setattr(device_line, "time", SimpleNamespace(monotonic=lambda: clock[0], sleep=slept.append))
     with opened(place, "client") as party:
-        records = device_line._InTurns(party)
+        records = device_line._SharedLog(party)
         for number in range(1, 81):
             records.append([note(UsedRecord(number, number, 0))])
             if number == 25:

@@ -397,11 +397,11 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     coordinator, node = net.pair()
     until(lambda: node.send(b"hello", SIGNATURE))
     take(coordinator)
-    assert coordinator._gateway.unknown == 0  # whoever was heard is no stranger
+    assert coordinator._admission.unknown == 0  # whoever was heard is no stranger
     host, port = coordinator.address.removeprefix("tcp://").split(":")
     knocking = [socket.create_connection((host, int(port))) for _ in range(MOST_UNKNOWN + 40)]
-    until(lambda: coordinator._gateway.turned_away >= 40)
-    assert coordinator._gateway.unknown <= MOST_UNKNOWN
+    until(lambda: coordinator._admission.turned_away >= 40)
+    assert coordinator._admission.unknown <= MOST_UNKNOWN
     knocking[0].settimeout(5)
     assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first has had its greeting, and its end
     assert node.send(b"still here", SIGNATURE)
@@ -410,7 +410,7 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     until(phone.connected)
     for stranger in knocking:
         stranger.close()
-    until(lambda: coordinator._gateway.unknown <= 1)
+    until(lambda: coordinator._admission.unknown <= 1)
 
 
 def test_the_crowd_at_the_gateway_is_thinned_where_it_is_thickest() -> None:
