@@ -115,7 +115,7 @@ class PairingConnection:
             self._socket.send(message)
             if self._socket.poll(max(0, int((end - time.monotonic()) * 1000))):
                 return self._socket.recv_multipart()[0]
-        raise PeerError("no reply from the pairing server", code="pairing-server-unreachable")
+        raise PeerError("nobody answers", code="pairing-server-unreachable")
 
     def close(self) -> None:
         """Close the connection."""
