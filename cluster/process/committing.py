@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from cluster.records.log import Head, Record
-from cluster.state_store.mirror import Mirror, NoMirror
 from cluster.storage.anchor import Anchor
 from cluster.storage.store import Store
 
 if TYPE_CHECKING:
     from cluster.node.node import Node
+    from cluster.state_store.mirror import Mirror
 
 
 def anchoring(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
@@ -26,6 +26,24 @@ def anchoring(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
 
 def _no_anchor(head: Head) -> None:
     """Do nothing, for a process without an anchor."""
+
+
+class NoMirror:
+    """The stand-in for `Mirror` on a node without a state store."""
+
+    def offer(self, records: Sequence[Record], height: int) -> None:
+        """Do nothing."""
+
+    def attend(self, chain: Store) -> None:
+        """Do nothing."""
+
+    def fill(self, chain: Store) -> bool:
+        """Return False, as there is no backlog."""
+        return False
+
+    def facts(self, height: int) -> dict[str, object] | None:
+        """Return None, as there is no status to report."""
+        return None
 
 
 class Committing:

@@ -11,7 +11,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from cluster.errors import UsageError
-from cluster.state_store.config import file_at, is_loopback, quoted, text_at, wrong_at
+from cluster.process.config import DEFAULT_GATEWAY
+from cluster.settings.config_values import file_at, is_loopback, quoted, text_at, wrong_at
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 __all__ = [
@@ -57,7 +58,7 @@ class GatewayConfig:
         payers: the nodes on which payments may be entered, or None for all.
     """
 
-    listen: str = "127.0.0.1:7712"
+    listen: str = DEFAULT_GATEWAY
     address: str = ""
     certificate: Path | None = None
     key: Path | None = None

@@ -21,7 +21,10 @@ from urllib.parse import unquote, urlsplit
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
 
-__all__ = ["DISTRIBUTION", "PACKAGES", "ownership_fault"]
+__all__ = ["DISTRIBUTION", "HOME", "PACKAGES", "ownership_fault"]
+
+HOME = Path(__file__).resolve().parents[2]
+"""The directory that contains Assent's packages."""
 
 DISTRIBUTION = "assent"
 PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
@@ -33,8 +36,7 @@ _TOP_LEVEL = re.compile(rf'\n"?({"|".join(PACKAGES)})(?:/|\.)')
 
 def ownership_fault() -> str | None:
     """Return a one-line description of a package name conflict or a foreign package, or None if there is none."""
-    home = Path(__file__).resolve().parents[2]
-    return _claimed_by_another() or _not_from_home(home) or _not_installed_here(home)
+    return _claimed_by_another() or _not_from_home(HOME) or _not_installed_here(HOME)
 
 
 def _installed() -> Iterator[Traversable]:

@@ -16,9 +16,10 @@ from msgspec import to_builtins
 from cluster.errors import ConfigError, StateError
 from cluster.process.control_socket import ControlServer, Reply
 from cluster.process.driver import Driver, NoTranscript, Transcript, system_clock
+from cluster.process.late_imports import LateImports
+from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party
 from cluster.requests.request_store import HasQuota
-from cluster.storage.transcript_file import TranscriptFile
 from cluster.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
@@ -87,12 +88,14 @@ def answers(
     others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
 ) -> Callable[[Mapping[str, object]], Reply]:
     """Return the control socket's request handler. A command's step is committed and sent before its reply."""
+    imports = LateImports(HOME, PACKAGES)
 
     def handle(request: Mapping[str, object]) -> Reply:
         other = others.get(str(request.get("do")))
-        if other is not None:
-            return other(request)
-        reply, step = handler.handle(request, system_clock(), os.urandom(32))
+        with imports.guarded():
+            if other is not None:
+                return other(request)
+            reply, step = handler.handle(request, system_clock(), os.urandom(32))
         if step is not None:
             done = step
             driver.do(lambda now, entropy: done)
@@ -122,6 +125,8 @@ def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
     """Open the transcript at `path`, or return one that records nothing if `path` is None."""
     if path is None:
         return NoTranscript()
+    from cluster.storage.transcript_file import TranscriptFile
+
     file = TranscriptFile(path, me)
     stack.callback(file.close)
     return file

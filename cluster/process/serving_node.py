@@ -13,7 +13,7 @@ from cluster.admin.evidence import EvidenceHandler, Held
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Now, Question, Step
 from cluster.messages.kinds import NO_ID
-from cluster.process.committing import Committing, anchoring
+from cluster.process.committing import Committing, NoMirror, anchoring
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
 from cluster.process.idle import put_away, verify_rest
@@ -30,7 +30,6 @@ from cluster.process.serving import (
     set_quota,
     transcript_at,
 )
-from cluster.process.state_mirror import begin_mirror
 from cluster.records.log import Anchored
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
@@ -50,6 +49,7 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
     from cluster.node.vault import Vault
     from cluster.process.chain_watch import ChainWatch
     from cluster.records.past import RecordLog
+    from cluster.state_store.mirror import Mirror
 
     JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
 
@@ -100,7 +100,7 @@ def serve_node(
         admin = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)
         endpoints = _connected(party, rescuers, keys, stack)
         links = NodeLinks(endpoints)
-        mirror = begin_mirror(party, keys, stack, on_store)
+        mirror = _mirror(party, keys, stack, on_store)
         memory = Committing(party.store, on_record, mirror, anchoring(anchor, node))
         idle = first_of(
             lambda: mirror.fill(party.store),
@@ -228,6 +228,15 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
         return None
 
     return EvidenceHandler(lambda: party.records, party.need_roster(), held)
+
+
+def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], None]) -> Mirror | NoMirror:
+    """Start mirroring if a state store is configured. Other nodes never load that code."""
+    if party.config.state_store is None:
+        return NoMirror()
+    from cluster.process.state_mirror import begin_mirror
+
+    return begin_mirror(party, party.config.state_store, keys, stack, report)
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:

@@ -15,7 +15,7 @@ from cluster.settings.brought import unwrapped
 from cluster.state_store import DirectoryStore, StateStore
 from cluster.state_store.config import DirectoryLocation, StorePlace, VssLocation, address_of
 from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.mirror import Mirror, NoMirror
+from cluster.state_store.mirror import Mirror
 from cluster.state_store.sealing import Sealer, default_store_id
 from cluster.state_store.writing import Writer
 from cluster.storage.files import read_private
@@ -77,15 +77,12 @@ def writer_of(party: Party, place: StorePlace, keys: Keys) -> Writer:
 
 
 def begin_mirror(
-    party: Party, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
-) -> Mirror | NoMirror:
+    party: Party, place: StorePlace, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
+) -> Mirror:
     """Start mirroring to the configured state store. `stack` stops the mirror.
 
     Raise StateError if the store is inconsistent with the local record log.
     """
-    place = party.config.state_store
-    if place is None:
-        return NoMirror()
     if isinstance(place, VssLocation):
         # Report a missing package or file now, rather than later from the thread.
         open_store(place, keys).close()

@@ -25,7 +25,7 @@ from cluster.state_store.protocol import StateStore, StoreDamaged, VersionConfli
 from cluster.state_store.reading import look
 from cluster.state_store.writing import Attempt, Writer
 
-__all__ = ["Mirror", "NoMirror", "Patience"]
+__all__ = ["Mirror", "Patience"]
 
 WRITE_BYTES = 512 * 1024
 """The maximum size of one write. A larger record is written alone."""
@@ -51,24 +51,6 @@ class _State:
     trouble: str = ""
     trouble_ms: int = 0
     finding: Finding | None = None
-
-
-class NoMirror:
-    """The stand-in for `Mirror` on a node without a state store."""
-
-    def offer(self, records: Sequence[Record], height: int) -> None:
-        """Do nothing."""
-
-    def attend(self, chain: RecordLog) -> None:
-        """Do nothing."""
-
-    def fill(self, chain: RecordLog) -> bool:
-        """Return False, as there is no backlog."""
-        return False
-
-    def facts(self, height: int) -> dict[str, object] | None:
-        """Return None, as there is no status to report."""
-        return None
 
 
 class Mirror:

@@ -5,6 +5,9 @@ protocol machines check. Sending never blocks, and oversized messages are reject
 drop them silently.
 """
 
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from cluster.transport.bucket import Allowance, Bucket
 from cluster.transport.connector import NodeEndpoint
 from cluster.transport.frames import (
@@ -15,7 +18,6 @@ from cluster.transport.frames import (
     check_size,
 )
 from cluster.transport.links import Arrived, BothLinks, CoordinatorLinks, Links, NodeLinks, Pollable
-from cluster.transport.listener import CoordinatorEndpoint, Counters
 from cluster.transport.profile import (
     DEALER_OPTIONS,
     ROUTER_OPTIONS,
@@ -25,7 +27,10 @@ from cluster.transport.profile import (
     is_onion,
     listening_at,
 )
-from cluster.transport.zap import AllowSet
+
+if TYPE_CHECKING:
+    from cluster.transport.listener import CoordinatorEndpoint, Counters
+    from cluster.transport.zap import AllowSet
 
 __all__ = [
     "CoordinatorEndpoint",
@@ -53,3 +58,12 @@ __all__ = [
     "is_onion",
     "listening_at",
 ]
+
+if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
+
+    def __getattr__(name: str) -> object:
+        """Import the listening side on first use, because a node never listens."""
+        module = {"CoordinatorEndpoint": "listener", "Counters": "listener", "AllowSet": "zap"}.get(name)
+        if module is None:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{module}"), name)

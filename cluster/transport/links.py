@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import zmq
 from msgspec import Struct
 
 from cluster.transport.connector import NodeEndpoint
-from cluster.transport.listener import CoordinatorEndpoint
+
+if TYPE_CHECKING:
+    from cluster.transport.listener import CoordinatorEndpoint
 
 __all__ = ["Arrived", "BothLinks", "CoordinatorLinks", "Links", "NodeLinks", "Pollable"]
 

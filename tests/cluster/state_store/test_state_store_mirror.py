@@ -15,11 +15,12 @@ from worlds.state_stores import KINDS, vss_client
 from worlds.vss_double import VssDouble, fields, vss_double
 
 from cluster.errors import StateError
+from cluster.process.committing import NoMirror
 from cluster.records.log import Head, Record
 from cluster.state_store import DirectoryStore, StateStore, StoreUnavailable
 from cluster.state_store import feed as feed_module
 from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.mirror import Mirror, NoMirror, Patience
+from cluster.state_store.mirror import Mirror, Patience
 from cluster.state_store.reading import look, read_chain
 from cluster.state_store.sealing import HEAD_ROLE
 from cluster.storage.store import Store

@@ -1,0 +1,69 @@
+"""Makes a failed late import fail one owner command, instead of the running process.
+
+Optional features are imported when a command first needs them. By then Assent may have been upgraded or removed on
+disk, or the process may be short of memory or descriptors. A module of another release must not be mixed with the
+loaded ones either, because it could import cleanly and then misbehave.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from importlib.machinery import PathFinder
+from pathlib import Path
+from traceback import walk_tb
+
+from cluster.errors import StateError
+
+__all__ = ["LateImports"]
+
+
+class LateImports:
+    """An import check that refuses source files which changed after this object was created."""
+
+    def __init__(self, root: Path, packages: Iterable[str]) -> None:
+        """Record the state of the source files of `packages`, which are in the directory `root`."""
+        self._packages = frozenset(packages)
+        files = (file for package in self._packages for file in (root / package).rglob("*.py"))
+        self._stamps = frozenset(map(_stamp, files))
+
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Check the imports made in the block, and raise StateError if one fails. Other errors pass unchanged."""
+        sys.meta_path.insert(0, self)
+        try:
+            yield
+        except Exception as error:
+            if not _is_from_import(error):
+                raise
+            raise StateError(
+                f"the running process cannot load the code for this command ({type(error).__name__}); "
+                "Assent may have been upgraded since it started, so restart it and try again",
+                code="restart-needed",
+            ) from None
+        finally:
+            sys.meta_path.remove(self)
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> None:
+        """Raise ImportError if the module is ours and has changed. Otherwise leave it to the usual finders."""
+        spec = PathFinder.find_spec(name, path) if name.partition(".")[0] in self._packages else None
+        if spec is not None and spec.origin is not None and _stamp(Path(spec.origin)) not in self._stamps:
+            raise ImportError(f"{spec.origin} has changed")
+
+
+def _stamp(file: Path) -> tuple[int, int, int] | None:
+    """Return a file's inode, size and modification time, or None if it cannot be read."""
+    try:
+        status = file.stat()
+    except OSError:
+        return None
+    return status.st_ino, status.st_size, status.st_mtime_ns
+
+
+def _is_from_import(error: Exception) -> bool:
+    """Return True if `error` was raised while a module was being found, read, compiled or executed."""
+    codes = (frame.f_code for frame, _ in walk_tb(error.__traceback__))
+    return isinstance(error, ImportError | SyntaxError) or any(
+        code.co_name == "<module>" or code.co_filename.startswith("<frozen importlib") for code in codes
+    )

@@ -1,0 +1,67 @@
+"""A late import that fails, or would load another release's file, fails one command and nothing else."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from cluster.errors import StateError
+from cluster.process.late_imports import LateImports
+
+PACKAGE = "late_example"
+
+
+@pytest.fixture
+def feature(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """The file of a module that has not been imported, in a package that has."""
+    (tmp_path / PACKAGE).mkdir()
+    (tmp_path / PACKAGE / "__init__.py").touch()
+    file = tmp_path / PACKAGE / "feature.py"
+    file.write_text("RELEASE = 1\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    import_module(PACKAGE)
+    yield file
+    for name in (PACKAGE, f"{PACKAGE}.feature"):
+        sys.modules.pop(name, None)
+
+
+def assert_refused(imports: LateImports) -> None:
+    with pytest.raises(StateError) as raised, imports.guarded():
+        import_module(f"{PACKAGE}.feature")
+    assert raised.value.code == "restart-needed"
+    assert f"{PACKAGE}.feature" not in sys.modules
+    assert imports not in sys.meta_path
+
+
+def test_an_unchanged_module_is_imported(feature: Path) -> None:
+    with LateImports(feature.parents[1], [PACKAGE]).guarded():
+        assert import_module(f"{PACKAGE}.feature").RELEASE == 1
+
+
+def test_an_upgraded_module_is_refused(feature: Path) -> None:
+    imports = LateImports(feature.parents[1], [PACKAGE])
+    feature.write_text("RELEASE = 22\n")
+    assert_refused(imports)
+
+
+def test_a_removed_module_fails_the_command(feature: Path) -> None:
+    imports = LateImports(feature.parents[1], [PACKAGE])
+    feature.unlink()
+    assert_refused(imports)
+
+
+@pytest.mark.parametrize(
+    "source", ["def (", "raise MemoryError", "import os; os.missing", "import no_such_one"]
+)
+def test_a_module_that_does_not_load_fails_the_command(feature: Path, source: str) -> None:
+    feature.write_text(source)
+    assert_refused(LateImports(feature.parents[1], [PACKAGE]))
+
+
+def test_other_errors_are_not_hidden(feature: Path) -> None:
+    with pytest.raises(KeyError), LateImports(feature.parents[1], [PACKAGE]).guarded():
+        raise KeyError
