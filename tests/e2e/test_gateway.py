@@ -110,8 +110,8 @@ def test_a_gateway_for_others_wants_a_certificate(enrolled: Path, tmp_path: Path
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
         for words, said in (
-            (["--door", "0.0.0.0:7712"], "loopback alone"),
-            (["--door", "home.example:7712"], "no place to listen at"),
+            (["--door", "0.0.0.0:7712"], "only on loopback"),
+            (["--door", "home.example:7712"], "not a valid listen address"),
         ):
             done = cluster.run(COORDINATOR, "coordinator", "run", *words, passphrase=True)
             assert done.code in {2, 3}, done

@@ -138,5 +138,5 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
     (tmp_path / "other").mkdir()
     put_back(cluster, "home", tmp_path / "saved")
     cluster.start("home")
-    assert "another node's" in str(heads(cluster, "home")["anchor"])
+    assert "belongs to another node" in str(heads(cluster, "home")["anchor"])
     assert heads(cluster, "home")["settled"] is False, "it waits for its peers"

@@ -153,7 +153,7 @@ def test_a_second_process_on_a_data_directory_is_refused(cluster: CrashCluster, 
     cluster.start(name)
     role = "node" if name == "home" else COORDINATOR
     second = cluster.run(name, role, "run", passphrase=True)
-    one_line(second, 3, "another Assent process works here", "assent status")
+    one_line(second, 3, "in use by another Assent process", "assent status")
     assert status(cluster, name)["role"] == role
     assert cluster.running[name].poll() is None
 
@@ -181,7 +181,7 @@ def test_a_coordinator_that_is_down_is_named(cluster: CrashCluster) -> None:
     words = ["keygen", "--name", "w", "--threshold", "2", "--timeout", "2s"]
     done = cluster.run(CLIENT, *words, passphrase=True)
     endpoint = roster_of(cluster).coordinators[0].endpoint
-    one_line(done, 7, f"coordinator coordinator at {endpoint} cannot be reached", "does it run")
+    one_line(done, 7, f"coordinator coordinator at {endpoint} cannot be reached", "is it running")
 
 
 @pytest.mark.parametrize("name", ["home", COORDINATOR, CLIENT])

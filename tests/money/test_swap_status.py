@@ -140,7 +140,7 @@ def test_a_listing_keeps_the_last_status_of_a_provider_that_is_gone(pocket, prov
     provider.server_close()
     said = printed(pocket, "swap", "list")
     assert "last reported failure" in said
-    assert "nobody listens there" in said
+    assert "connection refused" in said
 
 
 def test_a_silent_provider_costs_one_timeout_for_all_its_swaps(pocket, provider, monkeypatch):

@@ -97,7 +97,7 @@ def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
         keys = party.keys(unseal_seed(datadir, b"correct horse"))
         assert Anchor(file, keys.anchor_key()).read() == Anchored(Head(), 0, "")
     assert init("phone", "node", "--anchor", str(file)) == 3  # another node's
-    assert "an anchor of its own" in error_of(capsys)
+    assert "its own anchor file" in error_of(capsys)
     assert not (home / "phone").exists()
 
 

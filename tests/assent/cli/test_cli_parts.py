@@ -100,7 +100,7 @@ def test_a_roster_makes_the_round_and_knows_its_own() -> None:
     with pytest.raises(RosterError, match="not in the roster"):
         own_entry(roster, stranger)
     renamed, _ = part_of("node", "attic", 1)
-    with pytest.raises(RosterError, match="other things"):
+    with pytest.raises(RosterError, match="differs from its public part"):
         own_entry(roster, renamed)
 
 
@@ -108,8 +108,8 @@ def test_a_roster_makes_the_round_and_knows_its_own() -> None:
     ("chosen", "said"),
     [
         ([("node", "a", 1, "regtest"), ("coordinator", "b", 2, "signet")], "2 networks"),
-        ([("node", "a", 1, "regtest"), ("coordinator", "a", 2, "regtest")], "stands twice"),
-        ([("node", "a", 1, "regtest"), ("coordinator", "b", 1, "regtest")], "stands twice"),
+        ([("node", "a", 1, "regtest"), ("coordinator", "a", 2, "regtest")], "duplicate"),
+        ([("node", "a", 1, "regtest"), ("coordinator", "b", 1, "regtest")], "duplicate"),
         ([("node", "a", 1, "regtest")], "at least one"),
         ([("coordinator", "a", 1, "regtest")], "at least one"),
     ],

@@ -227,9 +227,9 @@ def test_a_bad_history_is_one_line(
 @pytest.mark.parametrize(
     ("command", "code", "why"),
     [
-        (["policy", "test", "nowhere.yaml"], 3, "there is no such file"),
-        (["policy", "explain", "nowhere.yaml"], 3, "there is no such file"),
-        (["policy", "simulate", "cases.yaml", "--history", "nowhere.json"], 3, "there is no such file"),
+        (["policy", "test", "nowhere.yaml"], 3, "no such file"),
+        (["policy", "explain", "nowhere.yaml"], 3, "no such file"),
+        (["policy", "simulate", "cases.yaml", "--history", "nowhere.json"], 3, "no such file"),
         (["policy", "test"], 2, "FILES"),
         (["policy", "shadow"], 2, "give FILE to begin"),
         (["policy", "shadow", "cases.yaml", "--off"], 2, "give FILE to begin"),

@@ -143,8 +143,8 @@ def test_one_signature_is_enough(tmp_path: Path, capsys: pytest.CaptureFixture[s
         (["who-can", *THREE, "--stolen", "vault"], 2, "no node has the role vault"),
         (["who-can", *THREE, "--stolen", "home,phone"], 2, "can sign anything"),
         (["lint", *THREE, "--threshold", "4"], 2, "--threshold 4 is more than the 3 nodes there are"),
-        (["lint", "nowhere.yaml"], 3, "there is no such file"),
-        (["lint", FIVE[0], "--base", "nowhere.yaml"], 3, "nowhere.yaml: there is no such file"),
+        (["lint", "nowhere.yaml"], 3, "no such file"),
+        (["lint", FIVE[0], "--base", "nowhere.yaml"], 3, "nowhere.yaml: no such file"),
         (["lint"], 2, "Missing argument"),
     ],
 )

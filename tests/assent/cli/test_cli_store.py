@@ -300,7 +300,11 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
         (["recover", "--from-store", "s", "--store-id", "a/b"], 2, "--store-id"),
         (["recover", "--from-store", "s", "--store-token-file", "t"], 2, "for a server"),
         (["recover", "--from-store", "absent", "--words-file", "words"], 7, "mounted"),
-        (["recover", "--from-store", "http://127.0.0.1:1/vss", "--words-file", "words"], 7, "nobody listens"),
+        (
+            ["recover", "--from-store", "http://127.0.0.1:1/vss", "--words-file", "words"],
+            7,
+            "connection refused",
+        ),
         (["recover", "--from-store", "store", "--words-file", "pass"], 2, "24 are needed"),
     ],
 )

@@ -188,7 +188,7 @@ def test_a_wrong_word_is_asked_again_and_a_misread_one_is_put_right(
         ("Word 5 of 24", f"{other} {' '.join(words[5:])}\n"),
     ]
     _, shown = converse(home, RECOVER, [*typed, ("Number and right", "\x04"), ("ended: 130", "\n")], SHELL)
-    assert "word 3 is not on the" in shown
+    assert "word 3 of the seed phrase is not on the" in shown
     assert not (home / "new").exists()
     mended = [*typed, ("Number and right word", f"5 {words[4]}\n"), ("ended", "next\n")]
     came_back(home, words, converse(home, RECOVER, mended, SHELL), seen=True)

@@ -64,13 +64,13 @@ def test_words_are_read_as_people_write_them() -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("abandon " * 25, "24 are needed and more"),
-        ("", "24 are needed and 0"),
-        ("abandon " * 12, "24 are needed and 12"),
-        (ZEROS.replace("art", "artt"), "word 24 is not"),
-        ("abandon abandom " + "abandon " * 22, "word 2 is not"),
+        ("abandon " * 25, "too many words; enter exactly 24"),
+        ("", "needs 24 words, but 0"),
+        ("abandon " * 12, "needs 24 words, but 12"),
+        (ZEROS.replace("art", "artt"), "word 24 of the seed phrase is not"),
+        ("abandon abandom " + "abandon " * 22, "word 2 of the seed phrase is not"),
         ("abandon " * 24, "checksum"),
-        ("\ud800 " + "abandon " * 23, "word 1 is not"),
+        ("\ud800 " + "abandon " * 23, "word 1 of the seed phrase is not"),
     ],
 )
 def test_bad_words_are_one_line_without_the_words(text: str, says: str) -> None:

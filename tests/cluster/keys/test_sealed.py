@@ -81,12 +81,12 @@ def test_cut_off(blob: bytes, size: int) -> None:
 @pytest.mark.parametrize(
     ("memory_kib", "passes", "says"),
     [
-        (19 * 1024 - 1, 3, "cheaper"),
-        (1 << 18, 1, "cheaper"),
-        (0, 0, "cheaper"),
-        ((1 << 20) + 1, 3, "dearer"),
-        (1 << 18, 11, "dearer"),
-        (2**32 - 1, 2**32 - 1, "dearer"),
+        (19 * 1024 - 1, 3, "below the minimum"),
+        (1 << 18, 1, "below the minimum"),
+        (0, 0, "below the minimum"),
+        ((1 << 20) + 1, 3, "above the maximum"),
+        (1 << 18, 11, "above the maximum"),
+        (2**32 - 1, 2**32 - 1, "above the maximum"),
     ],
 )
 def test_cost_out_of_bounds_is_neither_made_nor_opened(
@@ -100,12 +100,12 @@ def test_cost_out_of_bounds_is_neither_made_nor_opened(
 
 
 def test_newer_version_names_both(blob: bytes) -> None:
-    with pytest.raises(StateError, match="version 2, and this program reads version 1"):
+    with pytest.raises(StateError, match="version 2; this program reads version 1"):
         unseal(blob[:13] + b"\2" + blob[14:], b"correct horse", purpose="seed")
 
 
 def test_purpose_is_bound(blob: bytes) -> None:
-    with pytest.raises(StateError, match="holds 'seed', and 'roster' is needed"):
+    with pytest.raises(StateError, match="contains 'seed', expected 'roster'"):
         unseal(blob, b"correct horse", purpose="roster")
     forged = blob[:14] + b"roster".ljust(16, b"\0") + blob[30:-8]
     with pytest.raises(WrongPassphrase):
@@ -141,7 +141,7 @@ def test_arguments_are_checked() -> None:
         arguments = {"purpose": "seed", "salt": SALT, "nonce": NONCE, "passphrase": b"p", **wrong}
         with pytest.raises(ValueError):
             seal(SECRET, cost=MINIMUM_COST, **arguments)  # type: ignore[arg-type]
-    with pytest.raises(ValueError, match="too much"):
+    with pytest.raises(ValueError, match="too large"):
         seal(bytes(1 << 20), b"p", purpose="seed", salt=SALT, nonce=NONCE, cost=MINIMUM_COST)
 
 

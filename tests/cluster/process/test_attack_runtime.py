@@ -45,6 +45,6 @@ def test_a_node_whose_anchor_names_another_file_does_not_start(
         config=Config("node", "home", "regtest", anchor=str(seed)),
     )
     keys = Seed(b"\x01" * 32).keys("regtest")
-    with pytest.raises(ConfigError, match="no anchor"):
+    with pytest.raises(ConfigError, check=lambda error: error.code == "not-an-anchor"):
         runtime.serve_node(party, keys, lambda ready: None, judge_of=lambda roster, me: ScriptedJudge("home"))  # type: ignore[arg-type]
     assert seed.read_bytes() == b"a seed, sealed"

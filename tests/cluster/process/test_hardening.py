@@ -144,7 +144,7 @@ def test_memory_is_locked_whole_or_not_at_all() -> None:
     little = f"import resource; resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, {most}))\n"
     first, fault = run(LOCK, prepare=little)
     assert first == "not locked"
-    assert f"lets us lock {most >> 10} KiB and 262144 are needed" in fault
+    assert f"limit is {most >> 10} KiB, but 262144 KiB are needed" in fault
     assert "LimitMEMLOCK" in fault
 
 
@@ -169,7 +169,7 @@ def test_words_that_others_could_read_are_refused(tmp_path: Path) -> None:
     file.write_text("abandon " * 23 + "art\n")
     for mode in (0o640, 0o604, 0o620, 0o602):
         file.chmod(mode)
-        with pytest.raises(StateError, match=r"words: others may open this .* do `chmod 600`"):
+        with pytest.raises(StateError, match=r"words: is accessible to other users .* run `chmod 600`"):
             read_words(file)
     file.chmod(0o600)
     assert read_words(file).words()[-1] == "art"

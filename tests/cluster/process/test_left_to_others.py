@@ -56,14 +56,14 @@ def test_a_command_waits_for_another_and_says_so_when_that_stays(
     monkeypatch.setattr(parties, "DEVICE_PATIENCE_S", 0.2)
     with opened(place, "client") as waiting:
         with (
-            pytest.raises(StateError, match="another Assent process works here; wait"),
+            pytest.raises(StateError, match="in use by another Assent process; wait"),
             opened(place, "client"),
         ):
             pass
         waiting.leave()
         with (
             opened(place, "client"),
-            pytest.raises(StateError, match="another Assent process works here; wait"),
+            pytest.raises(StateError, match="in use by another Assent process; wait"),
         ):
             waiting.append_records(UsedRecord(1, 1, 0))
 
@@ -74,7 +74,7 @@ def test_nothing_is_written_over_the_records_of_another(place: DataDir) -> None:
         waiting.leave()
         shutil.rmtree(place.path)
         shutil.move(place.root.with_name("other") / "regtest", place.path)
-        with pytest.raises(StateError, match="other records stand here"):
+        with pytest.raises(StateError, check=lambda error: error.code == "database-replaced"):
             waiting.append_records(UsedRecord(2, 2, 0))
     with opened(place, "client") as other:
         assert used(other) == []

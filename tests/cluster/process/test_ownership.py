@@ -124,7 +124,7 @@ def test_shadowing_directory_without_metadata_is_named(tmp_path: Path) -> None:
 
 def test_another_distribution_called_assent_is_named(tmp_path: Path) -> None:
     answer = ask(stranger(tmp_path, "assent", ("assent/__init__.py",)))
-    assert answer == f"the installed 'assent' is in {tmp_path}, and this code in {ROOT}: keep only one"
+    assert answer == f"the installed 'assent' is in {tmp_path}, but this code is in {ROOT}; keep only one"
 
 
 def test_running_without_installing_is_refused() -> None:

@@ -45,10 +45,10 @@ FIRST = ROSTER.nodes[0]
         (twice(ROSTER, name=ROSTER.people[0].name), "name"),
         (twice(ROSTER, identity=ROSTER.people[0].identity), "identity key"),
         (twice(ROSTER, transport=ROSTER.people[0].transport), "transport key"),
-        (replace(ROSTER, people=()), "client client is ann's, and nobody"),
+        (replace(ROSTER, people=()), "client client belongs to ann, but"),
         (
             replace(ROSTER, people=(replace(ROSTER.people[0], roles=("board", "board")), ROSTER.people[1])),
-            "role of ann board stands twice",
+            "duplicate role of ann board",
         ),
     ],
 )
@@ -87,7 +87,7 @@ def test_a_charter_that_makes_no_sense(charter: Charter, what: str) -> None:
 def test_a_host_key_that_is_no_point_is_found_before_anyone_says_yes() -> None:
     bad = b"\x02" + b"\xff" * 32
     roster = twice(ROSTER, host_pubkeys=(bad,), signing_pubkeys=ROSTER.nodes[1].signing_pubkeys[:1])
-    with pytest.raises(RosterError, match="signing key of node1 is no public key"):
+    with pytest.raises(RosterError, match="signing key of node1 is not a valid public key"):
         check_roster(roster)
 
 
@@ -124,7 +124,7 @@ def test_roles_and_names() -> None:
     assert ROSTER.role_of(ROSTER.clients[0].identity) == "client"
     assert ROSTER.role_of(bytes(32)) == ""
     assert ROSTER.name_of(FIRST.identity) == "node0"
-    assert ROSTER.name_of(bytes(32)) == "stranger 00000000"
+    assert ROSTER.name_of(bytes(32)) == "unknown peer 00000000"
     assert CHARTER.participant(bytes(32)) is None
 
 

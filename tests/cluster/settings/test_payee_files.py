@@ -48,13 +48,13 @@ def test_every_way_to_write_a_list_means_the_same(tmp_path: Path, text: str) -> 
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        (f"{ANN}\n\n{BOB}\n{ANN.upper()}\n", r"line 4: .* stands in line 1 already"),
+        (f"{ANN}\n\n{BOB}\n{ANN.upper()}\n", r"line 4: .* is a duplicate of line 1"),
         (f"{ANN}\n# x\n{ABROAD}\n", r"line 3: .* is not one of regtest"),
         (f"{ANN}\n{BOB[:-1]}q\n", "line 2: .* not a Bitcoin address"),
         (f"name,address\nann,{ANN}\nbob\n", "line 3: "),
         (f'name,address\n"ann,{ANN}\nbob,{BOB}\n', "line 2: a quote is not closed"),
         ("".join(f"x{n}\n" for n in range(8)), "line 5: .*; and 3 more"),
-        ("# nobody\n\n", "names nobody"),
+        ("# nobody\n\n", "has no payees"),
     ],
 )  # fmt: skip
 def test_what_is_wrong_is_named_by_its_line(tmp_path: Path, text: str, says: str) -> None:
@@ -74,7 +74,7 @@ def test_the_text_that_is_sent_on_says_exactly_whom_it_means(tmp_path: Path) -> 
     (tmp_path / "staff.csv").write_text(f"# the other way round\n{BOB}\n{ANN}\n")
     assert with_payee_lists(POLICY, tmp_path, NET) == (text, lists)
     (tmp_path / "staff.csv").write_text(f"{ANN}\n")
-    with pytest.raises(ConfigError, match=r"is not the list that the profile means \(line 5\)"):
+    with pytest.raises(ConfigError, match=r"does not match the digest on line 5"):
         with_payee_lists(text, tmp_path, NET)
     (tmp_path / "staff.csv").unlink()
     assert with_payee_lists(text, tmp_path, NET) == (text, ())

@@ -110,4 +110,4 @@ def test_without_tables_there_is_only_utc() -> None:
     )
     lines = run(program).splitlines()
     assert lines[0] == "UTC"
-    assert lines[1].startswith("the tables of time zones (tzdata) are missing or damaged; install them")
+    assert lines[1].startswith("the time zone tables (tzdata) are missing or damaged; install them")

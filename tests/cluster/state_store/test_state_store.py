@@ -260,7 +260,7 @@ def test_a_key_that_is_none_is_damage(tmp_path: Path) -> None:
     put(store, ("k", "v", 0))
     with closing(sqlite3.connect(store.path, isolation_level=None)) as raw:
         raw.execute("UPDATE object SET key = printf('%.*c', 9000000, 'k')")
-    with pytest.raises(StoreDamaged, match="a key is none"):
+    with pytest.raises(StoreDamaged, match="invalid key"):
         list_all(store)
     store.close()
 
@@ -270,7 +270,7 @@ def test_a_value_that_is_none_is_damage(tmp_path: Path) -> None:
     put(store, ("k", "v", 0))
     with closing(sqlite3.connect(store.path, isolation_level=None)) as raw:
         raw.execute("UPDATE object SET value = 'v'")
-    with pytest.raises(StoreDamaged, match="not as it was written"):
+    with pytest.raises(StoreDamaged, match="invalid value"):
         store.get_object("k")
     store.close()
 

@@ -181,7 +181,7 @@ def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
         place.double.answer = lambda path, body: None
     loop.in_step()
     loop.until(lambda: len(loop.told) == 2)
-    assert "confirms again" in loop.told[1]
+    assert "confirmed again" in loop.told[1]
     assert stored(place) == records(200)
     loop.close()
 

@@ -156,7 +156,7 @@ def test_a_listing_that_never_ends_is_not_believed() -> None:
             list_all(vss_client(double.url))
         key = b"\x0a\xd9\x04" + b"k" * 601
         double.answer = answering(200, b"\x0a" + bytes([len(key) & 127 | 128, len(key) >> 7]) + key)
-        with pytest.raises(StoreUnavailable, match="a key longer"):
+        with pytest.raises(StoreUnavailable, match="a key is longer"):
             list_all(vss_client(double.url))
 
 
@@ -171,7 +171,7 @@ def test_a_page_may_be_empty_and_another_follow() -> None:
 def test_a_request_that_a_web_server_finds_too_large_is_called_so() -> None:
     with vss_double() as double:
         double.answer = answering(413, b"<html>413 Request Entity Too Large</html>")
-        with pytest.raises(StoreUnavailable, match=r"no request of this size \(413\).*client_max_body_size"):
+        with pytest.raises(StoreUnavailable, match=r"too large for the server \(413\).*client_max_body_size"):
             vss_client(double.url).put_objects([KeyValue("k", 0, bytes(2_000_000))])
 
 
@@ -236,16 +236,22 @@ def flood(header: bytes) -> Callable[[socket.socket], None]:
     ("answer", "says"),
     [
         (drip, "in time"),
-        (drip_header, "in time|no HTTP"),
+        (drip_header, "in time|not valid HTTP"),
         (lambda line: time.sleep(1.5), "in time"),
         (continues, "too large|in time"),
         (flood(HEAD + b"\r\n"), "larger|too large"),
         (flood(HEAD + b"content-length: 9999999999\r\n\r\n"), "larger"),
         (flood(HEAD + b"content-length: -5\r\n\r\n"), "larger|too large"),
-        (flood(HEAD + b"transfer-encoding: chunked\r\n\r\nffffffffff\r\n"), "larger|too large|no HTTP"),
-        (flood(HEAD + b"transfer-encoding: chunked\r\n\r\n-1\r\n"), "larger|too large|no HTTP|negative"),
-        (flood(HEAD + b"x: "), "no HTTP|too large|line"),
-        (lambda line: line.sendall(b"SSH-2.0-x\r\n\r\n"), "no HTTP"),
+        (
+            flood(HEAD + b"transfer-encoding: chunked\r\n\r\nffffffffff\r\n"),
+            "larger|too large|not valid HTTP",
+        ),
+        (
+            flood(HEAD + b"transfer-encoding: chunked\r\n\r\n-1\r\n"),
+            "larger|too large|not valid HTTP|negative",
+        ),
+        (flood(HEAD + b"x: "), "not valid HTTP|too large|line"),
+        (lambda line: line.sendall(b"SSH-2.0-x\r\n\r\n"), "not valid HTTP"),
         (lambda line: line.sendall(HEAD + b"content-length: 10\r\n\r\nabc"), "cut off"),
         (lambda line: line.sendall(b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\n\r\n"), "302"),
     ],
@@ -322,7 +328,7 @@ def shared() -> Iterator[Said]:
         ("https://", "write https"),
         ("https://user:pass@store.example/vss", "no user"),
         ("https://store.example/vss?x=1", "no user"),
-        ("https://store.example:99999/vss", "no URL"),
+        ("https://store.example:99999/vss", "not a valid URL"),
         ("https://store.example/v ss", "characters"),
         ("https://störe.example/vss", "characters"),
         ("https://store.example/vss\r\nx: y", "characters"),
@@ -368,14 +374,14 @@ def test_tls_is_verified(tmp_path: Path, name: str, trusted: bool, says: str) ->
 
 
 def test_a_file_of_authorities_that_is_none(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="no certificates"):
+    with pytest.raises(ConfigError, check=lambda error: error.code == "invalid-ca-file"):
         HttpConnection(address_of("https://store.example"), timeout_s=1, ca_file=tmp_path / "absent")
 
 
 def test_nobody_listens() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-    with pytest.raises(StoreUnavailable, match="nobody listens"):
+    with pytest.raises(StoreUnavailable, match="connection refused"):
         vss_client(f"http://127.0.0.1:{port}/vss").get_object("k")
 
 

@@ -40,7 +40,7 @@ def test_missing_damaged_or_anothers_it_vouches_for_nothing(tmp_path: Path) -> N
     whole = (tmp_path / "anchor").read_bytes()
     other = Seed(b"\x02" * 32).keys("regtest").anchor_key()
     found = anchor(tmp_path, other).read()
-    assert (found.head, "another node's" in found.fault) == (None, True)
+    assert (found.head, "another node" in found.fault) == (None, True)
     for at in range(len(whole)):
         for damaged in (whole[:at], whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :]):
             (tmp_path / "anchor").write_bytes(damaged)
@@ -51,7 +51,7 @@ def test_missing_damaged_or_anothers_it_vouches_for_nothing(tmp_path: Path) -> N
     assert anchor(tmp_path).read().head is None
     (tmp_path / "anchor").unlink()
     (tmp_path / "anchor").mkdir()
-    assert "not a plain file" in anchor(tmp_path).read().fault
+    assert "not a regular file" in anchor(tmp_path).read().fault
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_missing_damaged_or_anothers_it_vouches_for_nothing(tmp_path: Path) -> N
 def test_another_file_in_its_place_is_not_written_over(tmp_path: Path, found: bytes) -> None:
     """Where config.yaml names the seed, the database or somebody's letter as the anchor."""
     (tmp_path / "anchor").write_bytes(found)
-    with pytest.raises(ConfigError, match="no anchor, and would write over it"):
+    with pytest.raises(ConfigError, check=lambda error: error.code == "not-an-anchor"):
         anchor(tmp_path).check_file()
 
 
@@ -75,7 +75,7 @@ def test_a_damaged_anchor_or_none_is_written_over(tmp_path: Path) -> None:
 
 
 def test_a_disk_that_is_gone_ends_the_process_with_what_to_do(tmp_path: Path) -> None:
-    with pytest.raises(StorageFault, match=r"the anchor cannot be written .* bring its disk back"):
+    with pytest.raises(StorageFault, check=lambda error: error.code == "anchor-unwritable"):
         Anchor(tmp_path / "unplugged" / "anchor", KEY).write(HEAD, 0)
 
 

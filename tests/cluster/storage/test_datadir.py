@@ -56,7 +56,7 @@ def test_create_is_private(datadir: DataDir) -> None:
 def test_create_changes_nothing_that_is_there(datadir: DataDir) -> None:
     datadir.create()  # an empty one may be made again
     write_private(datadir.seed_file, b"sealed")
-    with pytest.raises(StateError, match="exists already"):
+    with pytest.raises(StateError, match="already exists"):
         datadir.create()
     assert read_private(datadir.seed_file) == b"sealed"
 
@@ -72,7 +72,7 @@ def test_only_create_creates(tmp_path: Path) -> None:
 
 def test_create_where_nobody_may_write(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
-    with pytest.raises(StateError, match="cannot be made"):
+    with pytest.raises(StateError, check=lambda error: error.code == "not-writable"):
         DataDir.locate(tmp_path / "file", "regtest").create()
 
 
@@ -145,7 +145,7 @@ def test_writing(tmp_path: Path) -> None:
     assert public.stat().st_mode & 0o777 == 0o644
     write_private(secret, b"three")
     assert read_private(secret) == b"three"
-    with pytest.raises(StateError, match="exists already"):
+    with pytest.raises(StateError, match="already exists"):
         write_private(secret, b"four", replace=False)
     assert read_private(secret) == b"three"
     assert sorted(p.name for p in tmp_path.iterdir()) == ["p", "s"]
@@ -171,8 +171,8 @@ def test_reading_what_is_no_file(tmp_path: Path) -> None:
     (tmp_path / "large").chmod(0o600)
     for path, says in (
         (tmp_path / "none", "no such file"),
-        (tmp_path, "not a plain file"),
-        (tmp_path / "fifo", "not a plain file"),
+        (tmp_path, "not a regular file"),
+        (tmp_path / "fifo", "not a regular file"),
     ):
         with pytest.raises(StateError, match=says):
             read_private(path)

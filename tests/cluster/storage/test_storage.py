@@ -101,12 +101,12 @@ def test_absent_is_not_empty(path: Path) -> None:
     assert "missing" in refused(path)
     assert not path.exists()
     path.touch(0o600)
-    assert "not a database of Assent" in refused(path)
+    assert "not an Assent database" in refused(path)
 
 
 def test_create_never_overwrites(filled: Path) -> None:
     before = filled.read_bytes()
-    with pytest.raises(StateError, match="exists already"):
+    with pytest.raises(StateError, check=lambda error: error.code == "file-exists"):
         Store.create(filled)
     assert filled.read_bytes() == before
     assert sorted(p.name for p in filled.parent.iterdir()) == [filled.name, filled.name + ".head"]
@@ -127,13 +127,13 @@ def test_an_interrupted_create_leaves_no_chain_and_is_repeated(
 
 
 def test_create_where_nobody_may_write(tmp_path: Path) -> None:
-    with pytest.raises(StateError, match="cannot be made"):
+    with pytest.raises(StateError, check=lambda error: error.code == "not-writable"):
         Store.create(tmp_path / "missing" / "records.sqlite3")
 
 
 def test_open_to_others_is_refused(filled: Path) -> None:
     filled.chmod(0o640)
-    assert "others may open this" in refused(filled)
+    assert "accessible to other users" in refused(filled)
 
 
 def test_a_second_opener_is_refused(filled: Path) -> None:
@@ -221,7 +221,7 @@ def test_another_programs_database_is_refused(path: Path) -> None:
     connection.commit()
     connection.close()
     path.chmod(0o600)
-    assert "not a database of Assent" in refused(path)
+    assert "not an Assent database" in refused(path)
 
 
 @pytest.mark.parametrize("content", [b"garbage" * 1000, b"SQLite format 3\0" + bytes(4080), os.urandom(5000)])
@@ -233,7 +233,7 @@ def test_garbage_is_refused(path: Path, content: bytes) -> None:
 
 def test_not_a_file(path: Path) -> None:
     path.mkdir(0o700)
-    assert "not a plain file" in refused(path)
+    assert "not a regular file" in refused(path)
 
 
 @pytest.mark.parametrize("kept", [1, 100, 4096, 5000, 8192, 12288])
@@ -269,7 +269,7 @@ def test_an_older_copy_is_noticed(filled: Path) -> None:
         store.append(records(1, 100))
     newest = filled.read_bytes()
     filled.write_bytes(older)
-    assert "101 records were here before" in refused(filled)
+    assert "had 101 records before" in refused(filled)
     filled.write_bytes(newest)
     Store.open(filled).close()
 
@@ -278,7 +278,7 @@ def test_another_chain_of_the_same_length_is_noticed(filled: Path, tmp_path: Pat
     with Store.create(tmp_path / "other.sqlite3") as other:
         other.append(records(150, 1))
     filled.write_bytes((tmp_path / "other.sqlite3").read_bytes())
-    assert "another or older copy" in refused(filled)
+    assert "different or older copy" in refused(filled)
 
 
 @pytest.mark.parametrize("harm", ["removed", "damaged"])
@@ -315,7 +315,7 @@ def test_a_note_that_was_cut_off_does_not_stop_the_chain(filled: Path, content: 
         with Store.open(filled) as store:
             assert store.height == 100
     note.chmod(0o666)
-    assert "others may open" in refused(filled).replace(".head", "")
+    assert "accessible to other users" in refused(filled).replace(".head", "")
 
 
 def test_a_new_chain_forgets_the_note_of_the_old_one(filled: Path) -> None:
@@ -391,7 +391,7 @@ def test_a_failed_write_poisons_the_store(path: Path) -> None:
     store = Store.create(path)
     store.append(records(2))
     store._connection.execute("PRAGMA query_only = ON")
-    with pytest.raises(StorageFault, match="start again"):
+    with pytest.raises(StorageFault, match="and restart"):
         store.append(records(1))
     store._connection.execute("PRAGMA query_only = OFF")
     for use in (lambda: store.append(records(1)), lambda: list(store.read()), lambda: store.append([])):
@@ -479,5 +479,5 @@ def test_a_chain_is_read_from_any_height_and_knows_where_it_stood(filled: Path) 
             assert list(store.read(height)) == records(100)[height:]
             assert store.hash_at(height) == Head().after(records(height)).hash
         for height in (-1, 101):
-            with pytest.raises(ValueError, match="never held"):
+            with pytest.raises(ValueError, match="never had"):
                 store.hash_at(height)

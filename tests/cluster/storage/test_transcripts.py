@@ -68,7 +68,7 @@ def test_a_disk_that_is_full_already_stops_nobody(tmp_path: Path) -> None:
     try:
         file = TranscriptFile(tmp_path / "transcript", ME)
         both(file)
-        assert file.ended.startswith("the disk refused")
+        assert file.ended.startswith("writing failed")
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     file.close()
@@ -86,7 +86,7 @@ def test_a_disk_that_refuses_ends_it_and_nothing_fails(tmp_path: Path) -> None:
         file = TranscriptFile(tmp_path / "transcript", ME, max_bytes=1 << 20)
         file._size = len(TRANSCRIPT_HEAD) + 10
         both(file)  # refused
-        assert file.ended.startswith("the disk refused")
+        assert file.ended.startswith("writing failed")
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     assert read_transcript((tmp_path / "transcript").read_bytes()).frames == ()

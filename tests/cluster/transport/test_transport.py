@@ -240,7 +240,7 @@ def test_self_check_finds_a_socket_that_lets_strangers_in(net: Net, monkeypatch:
     weak = {k: v for k, v in ROUTER_OPTIONS.items() if k not in (zmq.ZAP_DOMAIN, zmq.ZAP_ENFORCE_DOMAIN)}
     monkeypatch.setattr(listener, "ROUTER_OPTIONS", weak)
     monkeypatch.setattr(listener, "ZapHandler", _NoHandler)
-    with pytest.raises(ConfigError, match="let an unknown key in"):
+    with pytest.raises(ConfigError, match="admitted an unknown key"):
         net.coordinator()
 
 
