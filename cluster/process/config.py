@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from cluster.state_store.config import StorePlace
     from cluster.walletdb.backend_config import ChainPlace
 
-__all__ = ["DEFAULT_GATEWAY", "BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_config"]
+__all__ = ["BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
 ROLES = ("node", "coordinator", "client", "person")
 
@@ -33,9 +33,6 @@ BESIDE = ("coordinator", "client")
 
 CONFIG_VERSION = 1
 """The format version of config.yaml."""
-
-DEFAULT_GATEWAY = "127.0.0.1:7712"
-"""The address at which a gateway listens unless `door:` or `--door` names another."""
 
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
@@ -86,8 +83,7 @@ class Config:
 def write_config(config: Config) -> bytes:
     """Serialize a configuration as a commented config.yaml."""
     from cluster.process.gateway_config import write_gateway, written_list
-    from cluster.settings.config_values import quoted
-    from cluster.state_store.config import write_place
+    from cluster.state_store.config import quoted, write_place
 
     lines = [
         "# Settings of this data directory. Its keys belong to this name and network, so do not change those.",

@@ -4,7 +4,9 @@ A state store is untrusted: everything is encrypted before it is sent, and every
 local commit gates the sending of a message. The state store follows it asynchronously.
 """
 
-from cluster.state_store.directory import DirectoryStore
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from cluster.state_store.protocol import (
     ANY_VERSION,
     KeyValue,
@@ -18,6 +20,9 @@ from cluster.state_store.protocol import (
     VersionConflict,
     list_all,
 )
+
+if TYPE_CHECKING:
+    from cluster.state_store.directory import DirectoryStore
 
 __all__ = [
     "StateStore",
@@ -33,3 +38,11 @@ __all__ = [
     "StoreLoginRefused",
     "StoreDamaged",
 ]
+
+if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
+
+    def __getattr__(name: str) -> object:
+        """Import `DirectoryStore` on first use, because reading config.yaml also imports this package."""
+        if name != "DirectoryStore":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return import_module(f"{__name__}.directory").DirectoryStore

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import ipaddress
 import re
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster.settings.config_values import file_at, is_loopback, path_at, quoted, text_at, wrong_at
-from policy.profile.tree import Fields, Node, need_text
+from policy.profile.tree import Fields, Node, ProfileError, need_text
 
 __all__ = [
     "STORE_ID",
@@ -17,9 +17,13 @@ __all__ = [
     "StorePlace",
     "VssLocation",
     "address_of",
+    "file_at",
     "is_loopback",
+    "quoted",
     "read_place",
+    "text_at",
     "write_place",
+    "wrong_at",
 ]
 
 STORE_ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
@@ -91,6 +95,14 @@ def address_of(url: str) -> Address:
     return Address(secure, parts.hostname, port or (443 if secure else 80), parts.path.rstrip("/") or "/vss")
 
 
+def is_loopback(host: str) -> bool:
+    """Return True if `host` is `localhost` or a loopback address."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
 def read_place(node: Node) -> StorePlace:
     """Parse the `state_store:` section. Raise ProfileError with the line number if it is invalid."""
     keys = ("kind", "store_id", *(key for kind_keys in _KINDS.values() for key in kind_keys))
@@ -107,7 +119,7 @@ def read_place(node: Node) -> StorePlace:
         raise wrong_at(fields, "store_id", "must be 1 to 120 letters, digits, `.`, `_` and `-`")
     if kind == "directory":
         fields.need("path", "write the directory, such as /mnt/other-disk/assent")
-        return DirectoryLocation(path_at(fields, "path"), store_id)
+        return DirectoryLocation(_absolute(fields, "path"), store_id)
     return VssLocation(_url(fields), file_at(fields, "token_file"), file_at(fields, "ca_file"), store_id)
 
 
@@ -132,3 +144,33 @@ def _url(fields: Fields) -> str:
         return address_of(url).url
     except ValueError as error:
         raise wrong_at(fields, "url", str(error)) from None
+
+
+def file_at(fields: Fields, key: str) -> Path | None:
+    """Return the path under `key`, or None if the key is absent. Raise ProfileError if the path is relative."""
+    return None if fields.get(key) is None else _absolute(fields, key)
+
+
+def _absolute(fields: Fields, key: str) -> Path:
+    path = Path(text_at(fields, key, "write a path"))
+    if not path.is_absolute():
+        raise wrong_at(fields, key, "is not an absolute path; start it with /")
+    return path
+
+
+def text_at(fields: Fields, key: str, hint: str) -> str:
+    """Return the string under `key`, or "" if the key is absent. Raise ProfileError with `hint` for other types."""
+    node = fields.get(key)
+    return "" if node is None else need_text(node, hint)
+
+
+def wrong_at(fields: Fields, key: str, text: str) -> ProfileError:
+    """Return a ProfileError for the value under `key`, with its line and key path."""
+    node = fields.get(key)
+    assert node is not None  # the caller has just read this key
+    return ProfileError(node.line, node.path, text)
+
+
+def quoted(text: str) -> str:
+    """Escape `text` for use between double quotes in a settings file."""
+    return text.replace("\\", "\\\\").replace('"', '\\"')

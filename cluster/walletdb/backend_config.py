@@ -9,7 +9,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from chain.connector import is_onion, join_address
-from cluster.settings.config_values import is_loopback, quoted
+from cluster.state_store.config import is_loopback, quoted
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
 
 __all__ = ["ChainPlace", "CoreBackend", "ElectrumBackend", "NodeBackend", "read_chain", "write_chain"]

@@ -86,7 +86,7 @@ def test_without_a_kind_it_is_a_directory_and_without_a_section_there_is_none(tm
         ("state_store:\n  path: /mnt/a\n  url: https://h.example/vss", 7, "is for `kind: vss`"),
         ("state_store:\n  kind: vss\n  path: /mnt/a", 7, "is for `kind: directory`"),
         ("state_store:\n  kind: vss", 6, "is missing; write https://store.example/vss"),
-        ("state_store:\n  kind: vss\n  url: http://h.example/vss", 7, "https://"),
+        ("state_store:\n  kind: vss\n  url: http://h.example/vss", 7, "use https://"),
         ("state_store:\n  kind: vss\n  url: https://h.example/vss\n  token_file: token", 8, "absolute"),
         ("state_store:\n  path: /mnt/a\n  store_id: a/b", 7, "letters, digits"),
         ("state_store:\n  path: /mnt/a\n  store_id: 7", 7, "a name of letters"),

@@ -1,0 +1,6 @@
+"""Defaults that the command line shows without loading the feature that they belong to."""
+
+__all__ = ["DEFAULT_GATEWAY"]
+
+DEFAULT_GATEWAY = "127.0.0.1:7712"
+"""The address at which a gateway listens unless `door:` or `--door` names another."""
