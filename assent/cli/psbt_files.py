@@ -1,4 +1,4 @@
-"""PSBTs in files: read in every form in which people and other programs save one, and written in the same."""
+"""Read a PSBT file in any common encoding, and write results in the same encoding."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _MAGIC = b"psbt\xff"
 
 @dataclass(frozen=True, slots=True)
 class PsbtFile:
-    """A PSBT that a person brought, without previous transactions; its form is `binary`, `base64` or `hex`."""
+    """A PSBT from a file, with its previous transactions removed. `form` is `binary`, `base64` or `hex`."""
 
     path: Path
     psbt: bytes
@@ -27,25 +27,27 @@ class PsbtFile:
 
     @classmethod
     def read(cls, path: Path) -> PsbtFile:
-        """Binary, base64, hex, or the JSON in which Bitcoin Core prints one; UsageError for any other file."""
+        """Read a PSBT as binary, base64, hex or Bitcoin Core's JSON output. Raise UsageError for any other file."""
         try:
             data = read_brought(path, max_bytes=3 * MAX_WITH_PREVIOUS_BYTES)
             psbt, form = _decoded(data)
             return cls(path, without_previous(psbt), form)
         except StateError as error:
             raise UsageError(str(error)) from None
-        except (ValueError, PsbtRefused) as wrong:
-            raise UsageError(f"{path}: {wrong}") from None
+        except (ValueError, PsbtRefused) as error:
+            raise UsageError(f"{path}: {error}", code="invalid-psbt") from None
 
-    def beside(self, what: str) -> Path:
-        """Where a PSBT that comes of this one goes, unless somebody says another place."""
+    def beside(self, label: str) -> Path:
+        """Return the default path of an output file, such as `pay.signed.psbt` for `pay.psbt` and the label
+        `signed`.
+        """
         if self.path == STANDARD_INPUT:
-            return Path(f"{what}.psbt")
+            return Path(f"{label}.psbt")
         suffix = ".psbt" if self.path.suffix in {"", ".json"} else self.path.suffix
-        return self.path.with_name(f"{self.path.stem}.{what}{suffix}")
+        return self.path.with_name(f"{self.path.stem}.{label}{suffix}")
 
     def formed(self, psbt: bytes) -> bytes:
-        """Another PSBT in the form in which this one came."""
+        """Encode `psbt` in this file's encoding."""
         match self.form:
             case "base64":
                 return base64.b64encode(psbt) + b"\n"
@@ -55,24 +57,24 @@ class PsbtFile:
                 return psbt
 
     def write(self, target: Path, psbt: bytes) -> None:
-        """Write another PSBT in the same form; where it stands already, the same command was given again."""
+        """Write `psbt` to `target` in this file's encoding. Do nothing if an earlier run wrote the same content."""
         data = self.formed(psbt)
-        if not _holds(target, data):
+        if not _has_content(target, data):
             write_public(target, data, replace=False)
 
 
 def need_free(target: Path | None, data: bytes | None = None) -> None:
-    """UsageError when something else than `data` is at the place where a file is to go."""
-    if target is not None and target.exists() and not (data is not None and _holds(target, data)):
-        raise UsageError(f"{target}: this exists already, and is not overwritten; name another with --out")
+    """Raise UsageError if `target` exists, unless it contains exactly `data`."""
+    if target is not None and target.exists() and not (data is not None and _has_content(target, data)):
+        raise UsageError(f"{target} already exists; choose another file with --out", code="file-exists")
 
 
-def _holds(target: Path, data: bytes) -> bool:
+def _has_content(target: Path, data: bytes) -> bool:
     return target.is_file() and target.stat().st_size == len(data) and target.read_bytes() == data
 
 
 def _decoded(data: bytes) -> tuple[bytes, str]:
-    """The bytes of a PSBT and its form; ValueError when it is none."""
+    """Return the binary PSBT and the name of its encoding. Raise ValueError if the data is not a PSBT."""
     if data.startswith(_MAGIC):
         return data, "binary"
     text = b"".join((_in_json(data) if data.lstrip().startswith(b"{") else data).split())
@@ -88,8 +90,10 @@ def _decoded(data: bytes) -> tuple[bytes, str]:
 
 
 def _in_json(data: bytes) -> bytes:
-    """The PSBT in what Bitcoin Core prints (`walletcreatefundedpsbt`, `walletprocesspsbt`); ValueError without one."""
+    """Return the `psbt` field of Bitcoin Core's JSON output, as from `walletprocesspsbt`. Raise ValueError if
+    absent.
+    """
     try:
         return str(json.loads(data)["psbt"]).encode("ascii")
     except (ValueError, KeyError, RecursionError):
-        raise ValueError("this is JSON without a PSBT in it (`psbt`)") from None
+        raise ValueError("this is JSON without a PSBT: the field `psbt` is missing") from None

@@ -79,7 +79,7 @@ def test_two_people_on_their_own_devices(tmp_path: Path) -> None:
                 )
                 done = cluster.run("bob", "approve", str(request["id"]), "--yes", passphrase=True)
                 assert done.code == 0, done
-                assert "wallet vault (2 of 3: home, offline, phone) is new here" in done.talk
+                assert "wallet vault (2 of 3: home, offline, phone) is new on this device" in done.talk
                 assert "\\x1b[2J" in done.talk
                 assert "\x1b" not in done.talk
                 signed = cluster.finish(asking)

@@ -28,7 +28,7 @@ from worlds.values import replace
 from worlds.wire import honest
 from worlds.world import Crash
 
-from assent.cli.audit import report_of
+from assent._device.audit import audit_files
 from cluster.devices.client import Client
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
 from cluster.records.log import NO_WALLET
@@ -77,7 +77,7 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
     story = Story(seed, random, prepared(kind), place, lies, shape)
     story.tell()
     world = story.world
-    report = report_of(world.files)
+    report = audit_files(world.files)
     digest = hashlib.sha256()
     for name in world.audited:
         disk = world.seats[name].disk

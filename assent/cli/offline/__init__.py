@@ -1,1 +1,1 @@
-"""The commands for a device without a network, and how their bundles are carried."""
+"""The `assent offline` commands for an air-gapped signer, and the transfer of their bundles."""

@@ -1,4 +1,4 @@
-"""QR codes from a camera, a video or pictures; the only file that needs the extra `camera`."""
+"""Read QR codes from a camera, a video or image files. Only this module needs the `camera` extra."""
 
 from __future__ import annotations
 
@@ -28,75 +28,88 @@ _SHADES = " .:-=+*#"
 
 
 def is_picture(data: bytes) -> bool:
-    """Whether a file begins like a picture."""
+    """Return True if the data starts with the signature of a PNG, JPEG, WebP or HEIC image."""
     return _PICTURE.match(data) is not None
 
 
 def codes_in(picture: bytes) -> tuple[str, ...]:
-    """What the QR codes in a picture say."""
-    _load()
+    """Return the text of each QR code in an image. Raise UsageError if the image cannot be decoded."""
+    _import_libraries()
     import cv2
     import numpy
 
-    with _hushed(), suppress(cv2.error):
+    with _stderr_silenced(), suppress(cv2.error):
         grey = cv2.imdecode(numpy.frombuffer(picture, numpy.uint8), cv2.IMREAD_GRAYSCALE)
         if grey is not None:
             return _codes(grey)
-    raise UsageError("this picture is damaged, too large, or of another kind; save it as PNG or JPEG")
+    raise UsageError(
+        "cannot decode this image: it is damaged, too large or in an unsupported format; save it as PNG or JPEG",
+        code="image-unreadable",
+    )
 
 
 def scan(output: Output, device: str) -> bytes:
-    """Watch until a bundle is whole; at a terminal a rough mirror helps to aim."""
-    _load()
-    collector, status, said = Collector(), "Show the QR codes to the camera; Ctrl-C gives up.", ""
-    is_watched = os.isatty(2)
-    with closing(_filmed(device)) as film, screen.own_screen() if is_watched else nullcontext():
-        for grey in film:
+    """Scan QR codes until they form a complete bundle. On a terminal, show a rough preview to help aim the camera."""
+    _import_libraries()
+    collector, status, printed = Collector(), "Show the QR codes to the camera. Press Ctrl-C to cancel.", ""
+    is_terminal = os.isatty(2)
+    with closing(_video_frames(device)) as frames, screen.own_screen() if is_terminal else nullcontext():
+        for grey in frames:
             for code in _codes(grey):
-                collector, status = _seen(collector, code)
+                collector, status = _add_code(collector, code)
                 if collector.progress.is_complete:
                     return collector.bundle()
-            if is_watched:
-                screen.paint([*_mirror(grey), status])
-            elif status != said:
-                output.talk(said := status)
-    seen = collector.progress if collector.progress.have else "no frame of a bundle"
-    raise UsageError(f"--camera {device}: the pictures ended with {seen}; try again")
+            if is_terminal:
+                screen.paint([*_preview(grey), status])
+            elif status != printed:
+                output.talk(printed := status)
+    collected = collector.progress if collector.progress.have else "no frame of a bundle"
+    raise UsageError(
+        f"--camera {device}: the video ended with {collected}; try again", code="bundle-incomplete"
+    )
 
 
-def _seen(collector: Collector, code: str) -> tuple[Collector, str]:
-    """A stray code does not end a scan, and the other screen may change its form or size."""
+def _add_code(collector: Collector, code: str) -> tuple[Collector, str]:
+    """Add a code and return the collector with a status line.
+
+    An unrelated code does not end the scan. A new series restarts it, because the sender may change format or
+    size.
+    """
     try:
         progress = collector.add(code)
     except Mixed:
         fresh = Collector()
-        return fresh, f"  another series begins: {fresh.add(code)}"
+        return fresh, f"  starting a new series of frames: {fresh.add(code)}"
     except UsageError as error:
         return collector, f"  {error}"
     return collector, f"  {progress}" if progress.have else "  this QR code is not part of a bundle"
 
 
-def _filmed(device: str) -> Generator[MatLike, None, None]:
+def _video_frames(device: str) -> Generator[MatLike, None, None]:
     import cv2
 
     is_number = re.fullmatch(r"[0-9]{1,2}", device) is not None
-    path = Path(device).resolve()  # a path and nothing else: OpenCV would also open addresses
+    path = Path(device).resolve()  # accept only local paths: OpenCV would also open URLs
     if not (is_number or path.is_file() or path.is_char_device()):
-        raise ConfigError(f"--camera {device}: there is no such camera or video; give its number or path")
-    with _hushed():
+        raise ConfigError(
+            f"--camera {device}: no such camera or video file; give a camera's number or a path",
+            code="camera-missing",
+        )
+    with _stderr_silenced():
         capture = cv2.VideoCapture(
             int(device) if is_number else str(path), cv2.CAP_V4L2 if path.is_char_device() else cv2.CAP_ANY
         )
-        # Cameras begin with 640 by 480, which is too little for version 27.
+        # Cameras default to 640 by 480 pixels, too few for a version 27 QR code.
         capture.set(cv2.CAP_PROP_FRAME_WIDTH, 1280)
         capture.set(cv2.CAP_PROP_FRAME_HEIGHT, 720)
     try:
         if not capture.isOpened():
             raise ConfigError(
-                f"--camera {device}: cannot be opened; is it a camera that is free, and may you use it?"
+                f"--camera {device}: cannot open the camera; check its permissions and that no other program uses it",
+                code="camera-unavailable",
             )
         while True:
-            with _hushed():
+            with _stderr_silenced():
                 is_read, picture = capture.read()
             if not is_read:
                 return
@@ -111,7 +124,7 @@ def _codes(grey: MatLike) -> tuple[str, ...]:
     return tuple(code.text for code in zxingcpp.read_barcodes(grey, formats=zxingcpp.BarcodeFormat.QRCode))
 
 
-def _mirror(grey: MatLike) -> list[str]:
+def _preview(grey: MatLike) -> list[str]:
     import cv2
 
     columns, lines = screen.size()
@@ -120,7 +133,7 @@ def _mirror(grey: MatLike) -> list[str]:
     return ["".join(_SHADES[shade // 32] for shade in reversed(row)) for row in small.tolist()]
 
 
-def _load() -> None:
+def _import_libraries() -> None:
     os.environ["OPENCV_IO_MAX_IMAGE_PIXELS"] = str(_MAX_PIXELS)
     os.environ["OPENCV_LOG_LEVEL"] = "SILENT"
     try:
@@ -128,18 +141,19 @@ def _load() -> None:
         import_module("zxingcpp")
     except ImportError:
         raise ConfigError(
-            "reading QR codes needs the extra `camera`: install from requirements.lock, or bring a file or text"
+            "reading QR codes needs the `camera` extra; install it from requirements.lock, or use a file or text",
+            code="camera-extra-missing",
         ) from None
 
 
 @contextmanager
-def _hushed() -> Iterator[None]:
-    """The C libraries complain on descriptor 2 themselves, and a failure must stay one line."""
-    kept = os.dup(2)
+def _stderr_silenced() -> Iterator[None]:
+    """Discard what the C libraries write to file descriptor 2, so that an error stays a single line."""
+    stderr = os.dup(2)
     try:
-        with open(os.devnull, "wb") as nowhere:
-            os.dup2(nowhere.fileno(), 2)
+        with open(os.devnull, "wb") as null:
+            os.dup2(null.fileno(), 2)
         yield
     finally:
-        os.dup2(kept, 2)
-        os.close(kept)
+        os.dup2(stderr, 2)
+        os.close(stderr)

@@ -1,4 +1,4 @@
-"""`assent offline`: both ends of a trip to a device without network."""
+"""The `assent offline` command group: the online and the air-gapped end of a round trip."""
 
 from __future__ import annotations
 
@@ -12,4 +12,8 @@ from assent.cli.offline.signing import join, sign
 
 @click.group(commands=[export, sign, take_answer, join, address, backup, status])
 def offline() -> None:
-    """Sign with a device that has no network: `export` here, `sign` there, `import` here (assent pages the-safe)."""
+    """Sign with an air-gapped signer, by file or QR codes.
+
+    A round trip has three steps: `export` on an online device, `sign` on the air-gapped signer, and `import` on the
+    online device. See `assent pages air-gapped-signer`.
+    """

@@ -1,4 +1,4 @@
-"""Files on a stick that may be pulled at any moment, and whose file system may know neither modes nor links."""
+"""Write files to removable media, which may be unplugged at any time and may support neither modes nor hard links."""
 
 from __future__ import annotations
 
@@ -8,37 +8,44 @@ from pathlib import Path
 from cluster.errors import StateError
 from cluster.storage.files import move, sync
 
-__all__ = ["check_place", "write"]
+__all__ = ["check_writable", "write"]
 
 
-def check_place(path: Path, beginning: bytes) -> None:
-    """StateError unless the name is free, or belongs to a file that begins like ours."""
+def check_writable(path: Path, beginning: bytes) -> None:
+    """Raise StateError unless `path` can be created, or is a regular file that starts with `beginning`."""
     if not path.parent.is_dir():
-        raise StateError(f"{path.parent}: there is no such folder; check the path, and that the stick is in")
+        raise StateError(
+            f"{path.parent}: no such folder; check the path and that the drive is mounted",
+            code="folder-missing",
+        )
     if not os.access(path.parent, os.W_OK):
-        raise StateError(f"{path.parent}: this folder cannot be written to; choose another")
+        raise StateError(
+            f"{path.parent}: the folder is not writable; choose another", code="folder-unwritable"
+        )
     if not os.path.lexists(path):
         return
     if path.is_file() and not path.is_symlink():
         with path.open("rb") as file:
             if file.read(len(beginning)) == beginning:
                 return
-    raise StateError(f"{path}: something else has this name, and is not overwritten; choose another")
+    raise StateError(f"{path} already exists and has other content; choose another name", code="file-exists")
 
 
 def write(path: Path, data: bytes, *, beginning: bytes) -> None:
-    """Write beside the place, sync, and move there; only a file with this beginning is replaced."""
-    check_place(path, beginning)
-    beside = path.with_name(f".assent-{os.urandom(6).hex()}.new")
+    """Write a file atomically and sync it. An existing file is replaced only if it starts with `beginning`."""
+    check_writable(path, beginning)
+    temporary = path.with_name(f".assent-{os.urandom(6).hex()}.new")
     try:
-        with beside.open("xb") as file:
+        with temporary.open("xb") as file:
             try:
                 file.write(data)
                 file.flush()
                 sync(file.fileno())
-                move(beside, path, replace=True)
-                sync(file.fileno())  # FAT keeps a file's size with its name
+                move(temporary, path, replace=True)
+                sync(file.fileno())  # FAT stores the file size in the directory entry
             finally:
-                beside.unlink(missing_ok=True)
+                temporary.unlink(missing_ok=True)
     except OSError as error:
-        raise StateError(f"{path}: cannot be written ({(error.strerror or 'failed').lower()})") from None
+        raise StateError(
+            f"cannot write {path}: {(error.strerror or 'failed').lower()}", code="write-failed"
+        ) from None

@@ -1,4 +1,4 @@
-"""The terminal as a way across the gap: QR codes go out, pasted text comes in, and it is left as it was."""
+"""Transfer bundles through the terminal: show QR codes and read pasted text, then restore the terminal's state."""
 
 from __future__ import annotations
 
@@ -22,32 +22,32 @@ __all__ = ["check_terminal", "animate", "pasted", "own_screen", "paint", "size"]
 
 _FRAME_S = 0.25
 _QUIET_S = 0.3
-"""After so long a silence a paste has ended."""
+"""A paste is complete after this many seconds without input."""
 _CTRL_D = b"\x04"
 _NO_TERMINAL = "--qr needs a terminal; use --page or --out"
-_TOO_SMALL = (
-    "the terminal is too small for these QR codes; enlarge it, make its letters smaller, or use --page"
-)
+_TOO_SMALL = "the terminal is too small for these QR codes; enlarge it, reduce the font size, or use --page"
 
 
 def check_terminal() -> None:
-    """UsageError where no animation can be shown."""
+    """Raise UsageError if stderr is not a terminal large enough for a QR code."""
     if not os.isatty(2):
-        raise UsageError(_NO_TERMINAL)
-    if _version() < qr.SMALLEST:
-        raise UsageError(_TOO_SMALL)
+        raise UsageError(_NO_TERMINAL, code="no-terminal")
+    if _fitting_qr_version() < qr.SMALLEST:
+        raise UsageError(_TOO_SMALL, code="terminal-too-small")
 
 
 def animate(bundle: bytes, form: str) -> Series:
-    """Show the frames until a key is pressed, always as large as the terminal allows; what was shown last."""
+    """Cycle through the QR frames at the largest size that fits, until a key is pressed. Return the last series
+    shown.
+    """
     check_terminal()
     try:
-        shown, step = series(bundle, form, _version()), 0
+        shown, step = series(bundle, form, _fitting_qr_version()), 0
     except TooManyFrames:
-        raise UsageError(_TOO_SMALL) from None
+        raise UsageError(_TOO_SMALL, code="terminal-too-small") from None
     with _keyboard() as keys, own_screen():
         while True:
-            due, version = time.monotonic() + _FRAME_S, _version()
+            due, version = time.monotonic() + _FRAME_S, _fitting_qr_version()
             if qr.SMALLEST <= version != shown.version:
                 with suppress(TooManyFrames):
                     shown, step = series(bundle, form, version), 0
@@ -58,23 +58,25 @@ def animate(bundle: bytes, form: str) -> Series:
 
 
 def _frame_lines(shown: Series, step: int) -> list[str]:
-    # Another mask in each round: a frame that a camera cannot read looks different the next time.
+    # Change the mask in each cycle, so that a frame which the camera cannot read looks different the next time.
     rows = qr.modules(shown.frame(step), shown.version, mask=(2 + step // shown.count) % 8)
-    status = f"{FORMS[shown.form]} {step % shown.count + 1} of {shown.count}. Any key ends."
+    status = f"{FORMS[shown.form]} {step % shown.count + 1} of {shown.count}. Press any key to stop."
     if shown.version < qr.LARGEST and shown.count > 1:
-        status += " Smaller letters give fewer frames."
+        status += " A smaller font needs fewer frames."
     return [*qr.terminal_lines(rows), status[: size().columns - 1]]
 
 
 def pasted(output: Output, *, max_bytes: int) -> bytes:
-    """The bundle that is pasted, or typed by a scanner; nothing of the paste is left to answer a later question."""
+    """Read a bundle that is pasted or typed by a scanner. Discard leftover input, so that it cannot answer a
+    later prompt.
+    """
     typed = b""
     with _keyboard() as keys:
         output.talk(
-            "Paste the bundle's text or its frames, then press Enter. Nothing is shown; Ctrl-D gives up."
+            "Paste the bundle's text or its frames, then press Enter. The input is hidden; Ctrl-D ends it."
         )
         while True:
-            typed += _burst(keys, max_bytes)
+            typed += _read_until_pause(keys, max_bytes)
             if len(typed) > max_bytes:
                 raise TooLarge
             text, has_ended = typed.decode(errors="replace"), _CTRL_D in typed
@@ -84,11 +86,11 @@ def pasted(output: Output, *, max_bytes: int) -> bytes:
                 progress = collector.add(text.replace(_CTRL_D.decode(), "\n"))
                 if has_ended or progress.is_complete:
                     return collector.bundle()
-                output.talk(f"  {progress}" if progress.have else "  no bundle so far")
+                output.talk(f"  {progress}" if progress.have else "  no bundle in the input yet")
 
 
-def _burst(keys: int, max_bytes: int) -> bytes:
-    """All that comes without a pause; what is too much is still read, so that the shell does not get it."""
+def _read_until_pause(keys: int, max_bytes: int) -> bytes:
+    """Read input until it pauses. Input beyond `max_bytes` is read and dropped, so that it never reaches the shell."""
     burst = bytearray()
     while piece := os.read(keys, 65536):
         if len(burst) <= max_bytes:
@@ -100,27 +102,28 @@ def _burst(keys: int, max_bytes: int) -> bytes:
 
 @contextmanager
 def _keyboard() -> Iterator[int]:
-    """Keys as they come, unshown: a terminal that gathers lines cuts long ones short."""
+    """Yield a terminal descriptor in cbreak mode without echo, because line mode truncates long lines."""
     try:
         keys = os.dup(0) if os.isatty(0) else os.open("/dev/tty", os.O_RDONLY | os.O_NOCTTY)
     except OSError:
-        raise UsageError(_NO_TERMINAL) from None
+        raise UsageError(_NO_TERMINAL, code="no-terminal") from None
     before = termios.tcgetattr(keys)
     try:
         tty.setcbreak(keys)
         yield keys
     finally:
-        with suppress(termios.error):  # the terminal may be gone
+        with suppress(termios.error):  # the terminal may have been closed
             termios.tcsetattr(keys, termios.TCSAFLUSH, before)
         os.close(keys)
 
 
 @contextmanager
 def own_screen() -> Iterator[None]:
-    """An empty screen without a cursor; afterwards the old one is back, where the terminal can keep it."""
-    if os.environ.get("TERM") == "linux":  # the console cannot, and words to compare may stand on it
+    """Switch to the alternate screen with a hidden cursor, and switch back afterwards."""
+    # the Linux console has no alternate screen, and may still show a fingerprint
+    if os.environ.get("TERM") == "linux":
         with _keyboard() as keys:
-            _write("Press a key to go on; the screen will be cleared.\n")
+            _write("Press any key to continue; the screen will be cleared.\n")
             os.read(keys, 1)
     _write("\x1b[?1049h\x1b[?25l")
     try:
@@ -130,17 +133,17 @@ def own_screen() -> Iterator[None]:
 
 
 def paint(lines: Sequence[str]) -> None:
-    """Draw over what is there, so that a camera never sees an empty screen."""
+    """Overwrite the screen without clearing it first, so that a camera never sees a blank frame."""
     _write("\x1b[H" + "\x1b[K\n".join(lines) + "\x1b[J")
 
 
 def size() -> os.terminal_size:
-    """The terminal's size; a serial line does not tell it."""
-    found = os.get_terminal_size(2)
-    return found if all(found) else os.terminal_size((80, 24))
+    """Return the terminal's size, or 80 by 24 if it reports none, as on a serial console."""
+    reported = os.get_terminal_size(2)
+    return reported if all(reported) else os.terminal_size((80, 24))
 
 
-def _version() -> int:
+def _fitting_qr_version() -> int:
     columns, lines = size()
     return qr.fitting_version(columns=columns - 1, lines=lines - 1)
 

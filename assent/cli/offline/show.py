@@ -1,106 +1,90 @@
-"""What an offline device shows without a bundle: how it stands, its addresses, its backup."""
+"""The air-gapped signer's commands that need no bundle: `address`, `backup` and `status`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import click
 
 from assent._client.values import script_of
+from assent._device.airgap.signer import WalletStatus, open_signer
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline.prompts import OwnerPrompts
-from cluster.admin.facts import called
-from cluster.errors import Refused, StateError, UsageError
-from cluster.offline.pool import Pools
-from cluster.process.offline_node import premises
-from cluster.process.party import opened
+from cluster.errors import UsageError
 from cluster.wallets.backup import qr_text
-from taproot import RECEIVE, WalletPath
+from taproot import RECEIVE
 
-_wallet = click.option("--wallet", default="", help="The wallet (only needed if there are several).")
-
-
-@contextmanager
-def _here(call: Call) -> Iterator[OwnerPrompts]:
-    with opened(call.locate(), "node") as party:
-        party.need_roster()
-        with premises(party, party.keys(call.unlock(party.datadir))) as found:
-            yield OwnerPrompts(call, party, found)
+_wallet_option = click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 
 
-@click.command(short_help="Verify an address, or show one (offline).")
+@click.command(short_help="Verify or show an address (air-gapped signer).")
 @common
 @passphrase_options
-@_wallet
-@click.argument("shown", metavar="[ADDRESS]", default="")
-@click.option("--index", type=click.IntRange(0), help="Show the receiving address of this number.")
-@click.option("--qr", is_flag=True, help="Show it as a QR code too.")
-def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool) -> None:
-    """Verify that ADDRESS is the wallet's, by this device's own copy of it; without ADDRESS, show one."""
-    if shown and index is not None:
-        raise UsageError("give either ADDRESS or --index")
-    script = script_of(shown, call.locate().network, "ADDRESS") if shown else None
-    with _here(call) as here:
-        found = called(wallet, here.premises.node.keygen.wallets.values())
-    name, public = found.charter.name, found.public
-    if not found.may_receive:
-        raise StateError(
-            f"wallet {name} is not finished here: bring one more bundle (`assent offline export`)"
+@_wallet_option
+@click.argument("to_verify", metavar="[ADDRESS]", default="")
+@click.option(
+    "--index", type=click.IntRange(0), help="Index of the address to show (default: the first unused)."
+)
+@click.option("--qr", is_flag=True, help="Also show the address as a QR code.")
+def address(call: Call, *, wallet: str, to_verify: str, index: int | None, qr: bool) -> None:
+    """Verify that ADDRESS belongs to the wallet, or show a receiving address.
+
+    This device derives the address from its own copy of the wallet, so an online device cannot substitute another.
+    """
+    if to_verify and index is not None:
+        raise UsageError("give either ADDRESS or --index, not both")
+    datadir = call.locate()
+    script = script_of(to_verify, datadir.network, "ADDRESS") if to_verify else None
+    with open_signer(datadir, call.unlock) as signer:
+        derived = (
+            signer.receiving_address(wallet, index)
+            if script is None
+            else signer.verify_address(wallet, script)
         )
-    end = public.gap_end(RECEIVE, next_receive=found.next_receive)
-    path: WalletPath | None = WalletPath(RECEIVE, min(end, found.next_receive if index is None else index))
-    if script is not None:
-        path = public.find(script, next_receive=found.next_receive, next_change=found.next_change)
-    if path is None:
-        raise Refused(
-            f"this is NOT an address of wallet {name}, as far as number {end - 1}: send nothing there"
-        )
-    if path == WalletPath(RECEIVE, end):
-        raise UsageError(f"--index: this device looks for coins up to address {end - 1}")
-    text = public.address(path)
-    call.output.talk(
-        f"{'receiving' if path.branch == RECEIVE else 'change'} address {path.index} of wallet {name}"
-    )
+    path = derived.path
+    branch = "receiving" if path.branch == RECEIVE else "change"
+    call.output.talk(f"{branch} address {path.index} of wallet {derived.wallet}")
     if qr:
-        call.output.talk(qr_text(f"bitcoin:{text}".upper()))
-    call.output.give({"wallet": name, "address": text, "index": path.index, "branch": path.branch}, text)
+        call.output.talk(qr_text(f"bitcoin:{derived.address}".upper()))
+    call.output.give(
+        {"wallet": derived.wallet, "address": derived.address, "index": path.index, "branch": path.branch},
+        derived.address,
+    )
 
 
-@click.command(short_help="Write a copy of the wallet's backup (offline).")
+@click.command(short_help="Write a copy of a wallet's backup (air-gapped signer).")
 @common
 @passphrase_options
-@_wallet
+@_wallet_option
 @click.argument("file", type=click.Path(path_type=Path))
 def backup(call: Call, *, wallet: str, file: Path) -> None:
-    """Write the wallet's backup to FILE: with its 24 words it brings any device back (`assent recover`)."""
-    with _here(call) as here:
-        plan = called(wallet, [one for one in here.premises.node.keygen.plans.values() if one.sealed])
-        here.write_backup(plan, file, replace=False)
-    call.output.give({"wallet": plan.charter.name, "file": str(file)}, str(file))
+    """Write the wallet's backup to FILE.
+
+    With this backup and a device's seed phrase, `assent recover` restores that device.
+    """
+    with open_signer(call.locate(), call.unlock) as signer:
+        name = signer.export_backup(wallet, file)
+    call.output.give({"wallet": name, "file": str(file)}, str(file))
 
 
-@click.command(short_help="Its wallets, pools and waiting policies (offline).")
+@click.command(short_help="Show wallets, nonce pools and pending policies (air-gapped signer).")
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show this offline device's wallets, what is left of their pools, and which looser policies wait."""
-    wallets, lines = [], []
-    with _here(call) as here:
-        node, pools = (
-            here.premises.node,
-            Pools(here.premises.vault, here.premises.drawer, here.premises.chain),
-        )
-        for plan in node.keygen.plans.values():
-            pool = pools.find(plan.charter.wallet_id, node.heads.lineage)
-            left = None if pool is None else {"left": pool.size - pool.used, "size": pool.size}
-            wallets.append({"name": plan.charter.name, "stage": plan.stage, "pool": left})
-            lines.append(
-                f"wallet {plan.charter.name}: {plan.stage}; pool: {'none' if pool is None else pool.left}"
-            )
-    changes = [one.terms.id.hex() for one in node.policies.own.pending.values()]
-    lines += [f"the looser policy {one[:16]} waits for a later bundle" for one in changes]
+    """Show this signer's wallets, the nonces left in their pools, and its pending policy changes."""
+    with open_signer(call.locate(), call.unlock) as signer:
+        current = signer.status()
+    changes = [change_id.hex() for change_id in current.pending_changes]
+    rows = [
+        f"wallet {wallet.name}: {wallet.stage}; pool: {'none' if wallet.pool is None else wallet.pool.summary}"
+        for wallet in current.wallets
+    ]
+    rows += [f"the looser policy {change[:16]} waits for a later bundle" for change in changes]
     call.output.give(
-        {"wallets": wallets, "policy_changes": changes}, "\n".join(lines) or "no wallet here yet"
+        {"wallets": [_wallet_facts(wallet) for wallet in current.wallets], "policy_changes": changes},
+        "\n".join(rows) or "no wallet here yet",
     )
+
+
+def _wallet_facts(wallet: WalletStatus) -> dict[str, object]:
+    pool = None if wallet.pool is None else {"left": wallet.pool.left, "size": wallet.pool.size}
+    return {"name": wallet.name, "stage": wallet.stage, "pool": pool}

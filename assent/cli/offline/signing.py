@@ -1,152 +1,116 @@
-"""`assent offline sign` and `join`: the device without network reads a bundle, whatever it is about, and answers."""
+"""`assent offline sign` and `join`: the air-gapped signer reads a bundle of any kind and writes its answer."""
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import click
 
-from assent._device.joining.progress import Progress, forget, kept
-from assent._device.profile_files import profile_of, read_profile_files
+from assent._device.airgap.answering import answer_bundle, policy_proposal
+from assent._device.profile_files import read_profile_files
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline.participant import participant_file, take_part
+from assent.cli.offline.participant import take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
-from cluster.errors import ConfigError, Refused, UsageError, one_line
-from cluster.joining.plan import Plan
-from cluster.joining.retries import tries
-from cluster.messages.codec import decode
+from assent.events import Level
+from cluster.errors import Refused, UsageError
 from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.messages.offline import MAX_POOL
-from cluster.node.owner_commands import PolicyProposed
-from cluster.offline.attend import Wishes, attend
+from cluster.offline.attend import Wishes
 from cluster.offline.envelope import Back, ParticipantEnvelope, ServerEnvelope, There, unwrap, wrap
-from cluster.offline.round_trip import Brought, OfflineRun
-from cluster.process.offline_node import premises
-from cluster.process.party import Party, opened
-from cluster.wallets.charter import Charter
-from policy.linting.offline import offline
-from taproot import RECEIVE, WalletPath
-
-_NEXT = "At an online device: assent offline import"
 
 
-@click.command(short_help="Read a bundle, verify it, and answer (offline).")
+@click.command(short_help="Verify a bundle and write the answer (air-gapped signer).")
 @common
 @passphrase_options
 @taking_options
 @giving_options
-@click.option("--policy", type=click.Path(path_type=Path), help="Also propose this profile for this device.")
+@click.option(
+    "--policy", type=click.Path(path_type=Path), help="Also propose this profile as this device's policy."
+)
 @click.option(
     "--pool",
     type=click.IntRange(1, MAX_POOL),
-    help="Also make so many nonces ahead. Read `assent pages two-offline-devices` first.",
+    help="Also generate a pool of this many nonces. Read `assent pages two-offline-devices` first.",
 )
-@click.option("--older", is_flag=True, help="Take the bundle although one with a later date was here.")
+@click.option(
+    "--older", is_flag=True, help="Accept the bundle even if this device has already seen a newer one."
+)
 def sign(
     call: Call, *, taking: Taking, giving: Giving, policy: Path | None, pool: int | None, older: bool
 ) -> None:
-    """Read a bundle from SOURCE (a file, pictures, or pasted text), verify it alone, ask the owner, and answer.
+    """Verify a bundle, ask the owner to confirm it, and write the answer.
 
-    After an interruption the same bundle gives the same signatures.
+    SOURCE is a bundle file, or images of its QR codes. Without SOURCE, paste the bundle as text. After an
+    interruption, the same bundle gives the same signatures.
+
+    \b
+    Examples:
+      assent offline sign /media/usb/to-cold-3fa85f64.bundle --out /media/usb
+      assent offline sign --camera --qr
     """
-    _answer(
-        call, taking, giving, Wishes(None if policy is None else _proposed(call, policy), pool or 0, older)
-    )
+    proposal = None
+    if policy is not None:
+        proposal = policy_proposal(read_profile_files(policy, None, call.locate().network), str(policy))
+    _read_and_answer(call, taking, giving, Wishes(proposal, pool or 0, older))
 
 
-@click.command(short_help="Join the wallet that `assent start` began (offline).")
+@click.command(short_help="Join the wallet that `assent start` began (air-gapped signer).")
 @common
 @passphrase_options
 @taking_options
 @giving_options
 @click.option(
-    "--kdf-memory", type=int, help="MiB for the passphrase's key derivation (default 256, at least 19)."
+    "--kdf-memory", type=int, help="Memory for passphrase hashing, in MiB (default: 256, minimum: 19)."
 )
 def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) -> None:
-    """Join by bundles: give each one to this command, and its answer to `assent offline import` at the first device.
+    """Join a new wallet as an air-gapped signer, in several round trips.
 
-    The device may be switched off between any two steps.
+    Run this command with each bundle, and give each answer to `assent offline import` on the device that ran
+    `assent start`. The signer may be switched off between steps.
     """
-    _answer(call, taking, giving, Wishes(), kdf_memory)
+    _read_and_answer(call, taking, giving, Wishes(), kdf_memory)
 
 
-def _proposed(call: Call, file: Path) -> PolicyProposed:
-    texts = read_profile_files(file, None, call.locate().network)
-    for remark in offline(profile_of(texts, str(file))):
-        raise ConfigError(f"{file}:{remark.line}: {remark.path} {remark.text}; {remark.mend}")
-    return PolicyProposed(texts.text, base=texts.base, payees=texts.payees)
-
-
-def _answer(
+def _read_and_answer(
     call: Call, taking: Taking, giving: Giving, wishes: Wishes, kdf_memory: int | None = None
 ) -> None:
     match unwrap(take(call, taking)):
         case There(bundle=bundle):
-            _visit(call, giving, bundle, wishes)
-        case ServerEnvelope() as table:
-            name, said = take_part(call, table, kdf_memory)
-            call.output.talk("At the first device: assent offline import")
-            given = give(call, giving, wrap(ParticipantEnvelope(said)), f"from-{name}.bundle")
-            call.output.give({"state": "joining", **given}, "")
+            _answer(call, giving, bundle, wishes)
+        case ServerEnvelope() as envelope:
+            name, reply = take_part(call, envelope, kdf_memory)
+            call.output.talk("Next, take the answer to the first device and run: assent offline import")
+            facts = give(call, giving, wrap(ParticipantEnvelope(reply)), f"from-{name}.bundle")
+            call.output.give({"state": "joining", **facts}, "")
         case _:
             raise UsageError(
-                "this is an offline device's answer: give it to `assent offline import` at an online one"
+                "this is an air-gapped signer's answer; read it with `assent offline import` on an online device",
+                code="wrong-direction",
             )
 
 
-def _visit(call: Call, giving: Giving, bundle: SignedMessage, wishes: Wishes) -> None:
-    with opened(call.locate(), "node") as party:
-        brought = Brought.read(bundle, party.need_roster(), party.part.identity)
-        with premises(party, party.keys(call.unlock(party.datadir)), [brought.header.sender]) as here:
-            visit = OfflineRun(here, brought)
-            making = [one.wallet_id for one in here.node.keygen.wallets.values() if not one.may_receive]
-            try:
-                answer = attend(visit, OwnerPrompts(call, party, here, _agreed(party)), wishes)
-            finally:
-                _tell_news(call, visit)
-            addresses = _finished(call, party, visit, making)
-    request_id = brought.header.request_id
-    state = "signed" if visit.signed else "refused" if visit.verdict else "answered" if answer else "done"
-    facts: dict[str, object] = {"state": state, "quorums": len(visit.signed), "addresses": addresses}
-    if answer is None:
-        call.output.talk("There is nothing to carry back.")
+def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: Wishes) -> None:
+    output = call.output
+    result = answer_bundle(
+        call.locate(), call.unlock, bundle, wishes, partial(OwnerPrompts, output), output.report
+    )
+    facts: dict[str, object] = {
+        "state": result.state,
+        "quorums": result.quorums,
+        "addresses": result.first_addresses,
+    }
+    if result.answer is None:
+        output.talk("There is nothing to carry back.")
     else:
-        call.output.talk(f"Signed. {_NEXT}" if visit.signed else _NEXT)
-        about = "" if request_id == NO_ID else f"-{request_id.hex()[:8]}"
-        facts |= give(call, giving, wrap(Back(answer)), f"from-{party.config.name}{about}.bundle")
-    call.output.give(facts, "")
-    if state == "refused":
-        raise Refused("this device did not sign; its answer tells the others so")
-
-
-def _agreed(party: Party) -> frozenset[bytes]:
-    progress = kept(party.datadir, "node", Progress)
-    if progress is None or progress.agreed is None or not progress.accepted:
-        return frozenset()
-    return frozenset(tries(decode(decode(progress.agreed.plan, Plan).charter, Charter), party.need_roster()))
-
-
-def _tell_news(call: Call, visit: OfflineRun) -> None:
-    for notice in visit.notices:
-        if not notice.code:  # an alarm has been put to the owner already
-            call.output.talk(f"notice: {one_line(notice.text)}")
-    for wallet_id, pool in visit.pools.moved.items():
-        call.output.talk(
-            f"the pool of wallet {visit.node.keygen.wallets[wallet_id].charter.name}: {pool.left}"
+        if result.state == "signed":
+            output.talk("Signed.", Level.APPROVAL)
+        output.talk("Next, take the answer to an online device and run: assent offline import")
+        suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
+        facts |= give(call, giving, wrap(Back(result.answer)), f"from-{result.signer}{suffix}.bundle")
+    output.give(facts, "")
+    if result.state == "refused":
+        raise Refused(
+            "this device did not sign; import its answer to inform the other nodes", code="offline-refused"
         )
-        call.output.talk(f"  On your paper, strike out its last pool words and write: {pool.words}")
-
-
-def _finished(call: Call, party: Party, visit: OfflineRun, making: list[bytes]) -> dict[str, str]:
-    """The first address of each wallet that this visit has finished."""
-    wallets = [one for one in map(visit.node.keygen.wallets.__getitem__, making) if one.may_receive]
-    found = {one.charter.name: one.public.address(WalletPath(RECEIVE, 0)) for one in wallets}
-    for name, address in found.items():
-        call.output.talk(
-            f"\nThe wallet {name} is ready. Send money there once every device shows the same:\n"
-        )
-        call.output.talk(f"{address}\n")
-        forget(party.datadir, "node")
-        participant_file(party.datadir).unlink(missing_ok=True)
-    return found

@@ -1,4 +1,4 @@
-"""How a command gives a bundle to a person and takes one from them: file, text, QR codes, camera."""
+"""Output and input of bundles: as a file, as text, as QR codes, or through a camera."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from pathlib import Path
 import click
 
 from assent.cli.call import Call
-from assent.cli.offline import camera, screen
-from assent.cli.offline import removable_media as stick
+from assent.cli.offline import camera, removable_media, screen
 from cluster.airgap import armour
 from cluster.airgap.collector import Collector
 from cluster.airgap.limits import MAGIC, TooManyFrames
@@ -26,13 +25,13 @@ from cluster.settings.brought import STANDARD_INPUT, read_brought
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 
 _MAX_FILE_BYTES = 32 * 1024**2
-"""A photograph, or the largest bundle as text in UTF-16."""
+"""Large enough for a photograph, or for the largest bundle as UTF-16 text."""
 _PATH = click.Path(path_type=Path)
 
 
 @dataclass(frozen=True, slots=True)
 class Giving:
-    """The ways in which a bundle is to leave; with none of them it becomes a file in the current directory."""
+    """The requested output forms of a bundle. With none set, it is written to a file in the current directory."""
 
     out: Path | None = None
     qr: str | None = None
@@ -41,32 +40,40 @@ class Giving:
 
 
 def giving_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the keyword `giving`; a way that cannot work is refused before the command begins."""
+    """Add the output options, passed to the command as `giving`. Unusable outputs fail before the command runs."""
 
     @click.option(
-        "--out", type=_PATH, metavar="FILE", help="Write the bundle to this file, or into this folder."
+        "--out",
+        type=_PATH,
+        metavar="FILE",
+        help="Write the bundle to this file or folder (default: the current folder).",
     )
     @click.option(
         "--qr",
         type=click.Choice(tuple(FORMS), case_sensitive=False),
         is_flag=False,
         flag_value="bbqr",
-        help="Show it as animated QR codes, until a key is pressed (alone: bbqr).",
+        help="Show the bundle as animated QR codes until a key is pressed (default format: bbqr).",
     )
-    @click.option("--page", type=_PATH, metavar="FILE.html", help="Write a page that shows the QR codes.")
-    @click.option("--text", is_flag=True, help="Print it as text for pasting.")
+    @click.option(
+        "--page",
+        type=_PATH,
+        metavar="FILE.html",
+        help="Write an HTML page that shows the bundle as QR codes.",
+    )
+    @click.option("--text", is_flag=True, help="Print the bundle as text that can be pasted.")
     @wraps(command)
     def wrapped(
         *given: object, out: Path | None, qr: str | None, page: Path | None, text: bool, **options: object
     ) -> None:
         if STANDARD_INPUT in (out, page):
-            raise UsageError("--out and --page need the name of a file; --text prints the bundle")
+            raise UsageError("--out and --page need a file name; use --text to print the bundle")
         if out is not None and out == page:
-            raise UsageError("--out and --page name the same file; give each its own")
+            raise UsageError("--out and --page name the same file; use a different file for each")
         if out is not None and not out.is_dir():
-            stick.check_place(out, MAGIC)
+            removable_media.check_writable(out, MAGIC)
         if page is not None:
-            stick.check_place(page, BEGINNING.encode())
+            removable_media.check_writable(page, BEGINNING.encode())
         if qr is not None:
             screen.check_terminal()
         command(*given, giving=Giving(out, qr, page, text), **options)
@@ -75,17 +82,16 @@ def giving_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[str, object]:
-    """Write or show a bundle in every way that was asked for.
+    """Write or show a bundle in each requested form. Without `--json`, the text form is printed here.
 
-    Returns:
-        `size_bytes`; `form`, `qr_version` and `frames` (None where they would be too many); and `file`, `page` and
-        `text`, each where it was made. Without `--json` the text is printed here.
+    Return the JSON fields `size_bytes`, `form`, `qr_version` and `frames` (None if there would be too many),
+    plus `file`, `page` and `text` for the forms that were produced.
     """
-    form, count, fit = giving.qr or "bbqr", None, "too many for QR codes"
+    form, count, frames_text = giving.qr or "bbqr", None, "too large for QR codes"
     with suppress(TooManyFrames):
         count = series(bundle, form, LARGEST).count
-        fit = f"{count} {FORMS[form]} frame{'s' * (count > 1)} at full size"
-    call.output.talk(f"The bundle has {len(bundle):,} bytes: {fit}.")
+        frames_text = f"{count} {FORMS[form]} frame{'s' * (count > 1)} at full size"
+    call.output.talk(f"The bundle is {len(bundle):,} bytes: {frames_text}.")
     facts: dict[str, object] = {
         "size_bytes": len(bundle),
         "form": form,
@@ -93,13 +99,13 @@ def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[s
         "frames": count,
     }
     if giving.out is not None or giving == Giving():
-        place = giving.out or Path()
-        file = place / default_name if place.is_dir() else place
-        stick.write(file, bundle, beginning=MAGIC)
-        call.output.talk(f"It is written to {one_line(str(file))}.")
+        target = giving.out or Path()
+        file = target / default_name if target.is_dir() else target
+        removable_media.write(file, bundle, beginning=MAGIC)
+        call.output.talk(f"Wrote the bundle to {one_line(str(file))}.")
         facts["file"] = str(file)
     if giving.page is not None:
-        stick.write(giving.page, page(bundle, default_name).encode(), beginning=BEGINNING.encode())
+        removable_media.write(giving.page, page(bundle, default_name).encode(), beginning=BEGINNING.encode())
         call.output.talk(f"Open {one_line(str(giving.page))} in a browser to show its QR codes.")
         facts["page"] = str(giving.page)
     if giving.text:
@@ -116,14 +122,14 @@ def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[s
 
 @dataclass(frozen=True, slots=True)
 class Taking:
-    """Where a bundle comes from; with neither it is pasted or piped."""
+    """The source of a bundle: files or a camera. With neither, it is read from standard input."""
 
     sources: tuple[Path, ...] = ()
     camera: str | None = None
 
 
 def taking_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the keyword `taking`."""
+    """Add the SOURCE argument and `--camera`, passed to the command as `taking`."""
 
     @click.argument("source", nargs=-1, type=click.Path(path_type=Path, allow_dash=True))
     @click.option(
@@ -131,7 +137,7 @@ def taking_options(command: Callable[..., None]) -> Callable[..., None]:
         is_flag=False,
         flag_value="0",
         metavar="[DEVICE]",
-        help="Read QR codes with a camera: its number or path, or a video file (alone: the first camera).",
+        help="Scan QR codes from this camera (number or path) or video file (default: the first camera).",
     )
     @wraps(command)
     def wrapped(*given: object, source: tuple[Path, ...], camera: str | None, **options: object) -> None:
@@ -143,7 +149,7 @@ def taking_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def take(call: Call, taking: Taking) -> bytes:
-    """The bundle that a person brings, in whatever form; the caller checks its checksum."""
+    """Read a bundle from files, images, a camera or standard input. The caller verifies its checksum."""
     if taking.camera is not None:
         return camera.scan(call.output, taking.camera)
     sources = taking.sources or (STANDARD_INPUT,)
@@ -153,25 +159,28 @@ def take(call: Call, taking: Taking) -> bytes:
     for file in (file for source in sources for file in _files(source)):
         data = read_brought(file, max_bytes=_MAX_FILE_BYTES)
         try:
-            for brought in camera.codes_in(data) if camera.is_picture(data) else (data,):
-                collector.add(brought)
+            for part in camera.codes_in(data) if camera.is_picture(data) else (data,):
+                collector.add(part)
         except UsageError as error:
-            raise _named(file, error) from None
+            raise _with_source(file, error) from None
     try:
         return collector.bundle()
     except UsageError as error:
-        raise (_named(sources[0], error) if len(sources) == 1 else error) from None
+        raise (_with_source(sources[0], error) if len(sources) == 1 else error) from None
 
 
-def _named(source: Path, error: UsageError) -> UsageError:
-    return UsageError(f"{'standard input' if source == STANDARD_INPUT else source}: {error}")
+def _with_source(source: Path, error: UsageError) -> UsageError:
+    return UsageError(f"{'standard input' if source == STANDARD_INPUT else source}: {error}", code=error.code)
 
 
 def _files(source: Path) -> list[Path]:
     if source == STANDARD_INPUT or not source.is_dir():
         return [source]
-    # macOS leaves a hidden twin of each file on a stick.
-    pictures = [one for one in source.glob("[!.]*") if one.suffix.lower() in camera.SUFFIXES]
+    # Skip hidden files: macOS writes a `._NAME` companion for each file on a USB drive.
+    pictures = [file for file in source.glob("[!.]*") if file.suffix.lower() in camera.SUFFIXES]
     if not pictures:
-        raise UsageError(f"{source}: this folder has no PNG, JPEG or WebP pictures; name the bundle's file")
+        raise UsageError(
+            f"{source}: the folder has no PNG, JPEG or WebP images; give the path of the bundle file",
+            code="no-images",
+        )
     return sorted(pictures)

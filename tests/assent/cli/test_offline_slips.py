@@ -33,4 +33,4 @@ def test_wrong_pool_words_are_warned_of_before_the_pool_is_burned(last, agrees):
     told = []
     with CliRunner().isolation(input=f"office mery\noffice\n{last}\n"):
         assert OwnerPrompts.pool_words(SimpleNamespace(tell=told.append), "office merry") is agrees
-    assert [line.rpartition("burned: ")[2] for line in told] == ["2", "1"]
+    assert [line.rpartition("destroyed: ")[2] for line in told] == ["2", "1"]

@@ -147,7 +147,7 @@ def test_what_was_signed_is_given_again_and_said_where(
         assert "signed PSBT: pay.signed.psbt" in err
     Path("pay.signed.psbt").write_bytes(b"something else")
     assert signed() == 2
-    assert "pay.signed.psbt: this exists already" in capsys.readouterr().err
+    assert "pay.signed.psbt already exists" in capsys.readouterr().err
     assert Path("pay.signed.psbt").read_bytes() == b"something else"
     assert signed("--out", "other.psbt") == 0
 

@@ -140,7 +140,7 @@ def test_a_camera_passes_over_strays_and_follows_a_change_of_form(capfd):
     first, second = pictures("ur")
     film([pictures()[0], second, *strays, second, first])
     assert run("--camera", "film.avi") == 0
-    assert "another series begins: 1 of 2 frames" in capfd.readouterr().err
+    assert "starting a new series of frames: 1 of 2 frames" in capfd.readouterr().err
     assert ANSWER.read_bytes() == BUNDLE
     film([first])
     assert run("--camera", "film.avi") == 2

@@ -18,7 +18,7 @@ from worlds.values import replace as changed
 from worlds.world import TestIdentity
 from worlds.wrong_clocks import WrongClocks
 
-from assent.cli.audit import _chain, _transcript
+from assent._device.audit import load_record_log, load_transcript
 from assent.cli.commands import run
 from cluster.audit.messages import Messages
 from cluster.audit.record_logs import ChainFile, Entry, RecordLog
@@ -182,8 +182,8 @@ def test_a_nonce_of_a_drill_under_the_record_of_another(
 
 
 def parts(place: Path) -> tuple[list[ChainFile], list[SpokenFile]]:
-    chains = [_chain(file) for file in sorted(place.glob("*.sqlite3"))]
-    return chains, [_transcript(file) for file in sorted(place.glob("*.transcript"))]
+    chains = [load_record_log(file) for file in sorted(place.glob("*.sqlite3"))]
+    return chains, [load_transcript(file) for file in sorted(place.glob("*.transcript"))]
 
 
 # What is a rescue.

@@ -75,7 +75,7 @@ def test_altered_without_a_new_hash_is_found(place: Path, capsys: pytest.Capture
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N5"]) == (8, "violated")
     assert "does not follow the one before it" in said
-    assert "its tables are not those of its schema" in said
+    assert "its tables do not match its schema" in said
 
 
 def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
@@ -211,7 +211,7 @@ def test_a_data_directory_stands_for_its_one_network(
     assert str(tmp_path / "party" / "regtest" / "records.sqlite3") in said[0][1].out
     shutil.copy(files(place, ".sqlite3")[0], tmp_path / "party" / "signet" / "records.sqlite3")
     assert run(["audit", str(tmp_path / "party")]) == 3
-    assert "name the directory of one network" in capsys.readouterr().err
+    assert "give the directory of one network" in capsys.readouterr().err
 
 
 def test_reading_changes_nothing(good: Path, capsys: pytest.CaptureFixture[str]) -> None:

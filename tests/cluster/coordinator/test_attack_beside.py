@@ -20,11 +20,12 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
+from assent._client import approver
 from assent._client.verdicts import Verdicts, outcome_error
-from assent.cli import people
 from assent.cli.call import Call
 from assent.cli.output import Output
 from assent.cli.policy import person_changes
+from assent.events import ignore
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
 from cluster.errors import Waiting
@@ -491,7 +492,7 @@ def test_a_command_looks_at_every_coordinator(
     hides: Callable[[World], Hook], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     world = company()
-    for module in (people, person_changes, client_line):
+    for module in (approver, person_changes, client_line):
         monkeypatch.setattr(module, "now", lambda: world.now)
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
@@ -500,7 +501,7 @@ def test_a_command_looks_at_every_coordinator(
     [pending] = world.node("node0").policies.own.pending.values()
     world.hook = hides(world)
     world.restart("ann")
-    found = people._find(CALL, Line(world, "ann", tmp_path), view.subject.request_id.hex())
+    found = approver.find_request(Line(world, "ann", tmp_path), view.subject.request_id.hex(), ignore)
     assert found.subject.request_id == view.subject.request_id
     world.restart("ann")
     change = person_changes._find_listed(CALL, Line(world, "ann", tmp_path), pending.terms.id.hex())
@@ -528,7 +529,7 @@ def test_a_command_looks_at_an_honest_one_that_is_farther_away(
 ) -> None:
     """Its line stands a moment after the evil one has said that nothing is open."""
     world = company()
-    monkeypatch.setattr(people, "now", lambda: world.now)
+    monkeypatch.setattr(approver, "now", lambda: world.now)
     monkeypatch.setattr(client_line, "now", lambda: world.now)
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
@@ -536,7 +537,7 @@ def test_a_command_looks_at_an_honest_one_that_is_farther_away(
     world.restart("ann")
     line = Line(world, "ann", tmp_path)
     line.far(world.seats["other"].identity.public, ms)
-    found = people._find(CALL, line, view.subject.request_id.hex())
+    found = approver.find_request(line, view.subject.request_id.hex(), ignore)
     assert found.subject.request_id == view.subject.request_id
 
 

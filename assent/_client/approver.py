@@ -1,0 +1,281 @@
+"""What an approver's device does: list the open requests, and sign an approval or a rejection.
+
+Each request is parsed here from the client's signed message and the wallet's public data. Only its note and its state
+are unverified: the client writes the note, and a coordinator reports the state.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import ClassVar, Protocol, TypeVar
+
+from assent._client.shown_ids import check_prefix, store_shown
+from assent._client.values import gatherer_of
+from assent.events import Event, Level, Progress
+from cluster.devices.person_requests import RequestView
+from cluster.errors import PeerError, Refused, UsageError, Waiting
+from cluster.keys.seed import Seed
+from cluster.messages.states import Told
+from cluster.process.device_connection import PersonConnection, now
+from cluster.process.party import opened
+from cluster.roster.roster import Roster, match_words
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Earlier
+
+__all__ = [
+    "LOOK_S",
+    "ClocksDiffer",
+    "ListIncomplete",
+    "OpenRequest",
+    "OpenRequests",
+    "WalletFirstSeen",
+    "approver_connection",
+    "check_delivered",
+    "find_request",
+    "find_shown",
+    "list_requests",
+    "send_reply",
+    "wallet_title",
+]
+
+View_co = TypeVar("View_co", covariant=True)
+
+LOOK_S = 30.0
+"""Seconds to wait for a coordinator's list and the items on it."""
+
+_RECEIPTS_S = 10.0
+
+_REJECTIONS = {
+    "person-clock": "this machine's clock is ahead of the coordinator's; correct it and try again",
+    "person-expired": "this machine's clock is far behind the coordinator's; correct it and try again",
+    "person-too-often": "you changed your reply to this request too often; only a rejection is accepted now",
+    "request-final": "the request is already signed",
+    "request-expired": "the request has expired",
+    "request-closed": "the request is closed",
+    "request-unknown": "the coordinator no longer knows this request",
+}
+
+
+class WalletFirstSeen(Event, frozen=True):
+    """A coordinator sent a wallet that is new to this device. Only its fingerprint shows that it is genuine."""
+
+    title: str
+    fingerprint: tuple[str, ...]
+
+    def describe(self) -> str:
+        return f"{self.title} is new on this device. Compare its fingerprint with a node owner's:"
+
+
+class ListIncomplete(Event, frozen=True):
+    """A coordinator did not send its whole list before the timeout."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        return (
+            f"the list may be incomplete: {self.reason or 'the coordinator did not send all of it in time'}"
+        )
+
+
+class ClocksDiffer(Event, frozen=True):
+    """This device's clock differs from the coordinator's, which affects when an approval expires."""
+
+    level: ClassVar[Level] = Level.WARNING
+    seconds: int
+
+    def describe(self) -> str:
+        return (
+            f"  this machine's clock and the coordinator's differ by {self.seconds} s; "
+            "the age of your approval is measured from your clock"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class OpenRequest:
+    """A parsed request, and the signed transactions that it would replace."""
+
+    view: RequestView
+    replaces: tuple[Earlier, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class OpenRequests:
+    """The requests that the coordinators list. `unreadable` maps the id of each invalid request to an error code."""
+
+    readable: tuple[OpenRequest, ...]
+    unreadable: Mapping[bytes, str]
+
+
+class Listing(Protocol[View_co]):
+    """The items that a device has fetched from the coordinators' lists."""
+
+    @property
+    def views(self) -> Mapping[bytes, View_co]:
+        """The parsed items, by id."""
+
+    @property
+    def unread(self) -> Mapping[bytes, str]:
+        """The error code of each item that could not be parsed, by id."""
+
+
+@contextmanager
+def approver_connection(
+    datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress, rescuer: str = ""
+) -> Iterator[tuple[PersonConnection, Roster]]:
+    """Open an approver's data directory and connect to the coordinators.
+
+    `rescuer` (`NAME=tcp://HOST:PORT`) names a member that coordinates a rescue, to connect to instead.
+    """
+    with opened(datadir, "person") as party:
+        roster = party.need_roster()
+        entry = gatherer_of(rescuer, roster, "--rescue") if rescuer else None
+        keys = party.keys(unlock(party.datadir))
+        with PersonConnection(party, keys, entry) as connection:
+            known_ids = set(connection.person.wallets)
+            try:
+                yield connection, roster
+            finally:
+                for wallet_id, wallet in connection.person.wallets.items():
+                    if wallet_id not in known_ids:
+                        fingerprint = match_words("wallet", wallet.recovery_data)
+                        progress(WalletFirstSeen(wallet_title(wallet, roster), tuple(fingerprint)))
+
+
+def wallet_title(wallet: Wallet, roster: Roster) -> str:
+    """Return a wallet's name, threshold and nodes, such as `wallet vault (2 of 3: a, b, c)`."""
+    charter = wallet.charter
+    members = ", ".join(roster.name_of(member.identity) for member in charter.members)
+    return f"wallet {charter.name} ({charter.t} of {charter.n}: {members})"
+
+
+def list_requests(connection: PersonConnection, progress: Progress, *, include_ended: bool) -> OpenRequests:
+    """Fetch the open requests from every coordinator. Raise PeerError if no coordinator replies."""
+    person, ids, faults = connection.person, dict[bytes, None](), dict[bytes, str]()
+    for _ in connection.rounds():
+        _fetch(connection, None, progress)
+        entries = [entry for entry in person.listed or () if include_ended or entry.state == Told.OPEN]
+        ids |= dict.fromkeys(entry.request_id for entry in entries)
+        faults |= person.unread
+    _require_list(connection)
+    store_shown(connection.datadir, ids)
+    views = [person.views[request_id] for request_id in ids if request_id in person.views]
+    unparsed = [request_id for request_id in ids if request_id in faults and request_id not in person.views]
+    return OpenRequests(
+        tuple(OpenRequest(view, tuple(connection.replaced_by(view.subject.spend))) for view in views),
+        {request_id: faults[request_id] for request_id in unparsed},
+    )
+
+
+def find_request(connection: PersonConnection, prefix: str, progress: Progress) -> RequestView:
+    """Fetch the request whose id starts with the hex `prefix`, from the first coordinator that sends it.
+
+    Raises:
+        UsageError: the prefix is invalid, or matches no request or several.
+        Refused: the request cannot be parsed.
+        PeerError: no coordinator replies.
+    """
+    prefix = prefix.lower()
+    if not 8 <= len(prefix) <= 64 or set(prefix) - set("0123456789abcdef"):
+        raise UsageError(
+            "ID must be at least 8 hex digits of a request id; `assent requests` lists the ids",
+            code="invalid-id",
+        )
+
+    def fetch(ids: set[bytes]) -> Iterable[bytes]:
+        _fetch(connection, ids, progress)
+        return [entry.request_id for entry in connection.person.listed or ()]
+
+    view, codes = find_shown(connection, prefix, fetch, connection.person)
+    if view is not None:
+        return view
+    _require_list(connection)
+    if not codes:
+        raise UsageError(f"no request {prefix} is open; `assent requests` lists the ids", code="unknown-id")
+    if len(codes) > 1:
+        raise UsageError(f"several ids start with {prefix}; give more digits", code="ambiguous-id")
+    raise Refused(f"cannot read the request ({codes[0]}), so no reply was sent", code="request-unreadable")
+
+
+def find_shown(
+    connection: PersonConnection,
+    prefix: str,
+    fetch: Callable[[set[bytes]], Iterable[bytes]],
+    listing: Listing[View_co],
+) -> tuple[View_co | None, list[str]]:
+    """Ask each coordinator in turn for the single listed item whose id starts with the hex `prefix`.
+
+    `fetch` asks the current coordinator for its list and for the items with the given ids, and returns all listed ids.
+
+    Returns:
+        The item and an empty list, or None and an error code for each id that matched.
+    """
+    codes: dict[bytes, str] = {}
+    for _ in connection.rounds():
+        matches = {item_id for item_id in fetch(set()) if item_id.hex().startswith(prefix)}
+        if len(matches) == 1:
+            fetch(matches)
+            view = listing.views.get(min(matches))
+            if view is not None:
+                check_prefix(connection.datadir, prefix, min(matches))
+                store_shown(connection.datadir, matches)
+                return view, []
+        codes |= {item_id: listing.unread.get(item_id, "no answer") for item_id in matches}
+    return None, list(codes.values())
+
+
+def send_reply(connection: PersonConnection, view: RequestView, progress: Progress, *, approve: bool) -> None:
+    """Sign and send an approval or a rejection, and wait until `view` has the receipts of the reachable nodes."""
+    try:
+        connection.send(connection.person.says(view.subject.request_id, approve, now(), os.urandom(32)))
+    except ValueError as error:
+        raise Refused(f"{error}; no reply was sent", code="reply-not-allowed") from None
+    reachable = sum(node.reach != "unreachable" for node in view.nodes.values())
+    expected = max(1, min(reachable, len(view.subject.wallet.charter.members)))
+    connection.wait(lambda: view.over or len(view.kept_by()) >= expected, _RECEIPTS_S)
+    if behind_s := -connection.person.clock_differs_ms // 1000:
+        progress(ClocksDiffer(abs(behind_s)))
+
+
+def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None:
+    """Raise an error unless enough nodes stored the reply for it to take effect.
+
+    An approval needs one node. A rejection needs so many that the remaining nodes cannot reach the threshold.
+    """
+    if view.fault:
+        default = f"the coordinator did not accept the reply ({view.fault})"
+        raise Refused(_REJECTIONS.get(view.fault, default), code="reply-rejected")
+    if view.heard_by_enough:
+        return
+    charter, receipts = view.subject.wallet.charter, view.kept_by()
+    stored = f"{len(receipts)} of {charter.n} nodes have your reply"
+    if view.state == Told.FINAL:
+        raise Refused(
+            f"the coordinator reports that the request is already signed, and {stored}; check with a node's owner",
+            code="reply-too-late",
+        )
+    needs = "an approval needs 1" if approve else f"a rejection needs {charter.n - charter.t + 1}"
+    missing = [
+        roster.name_of(member.identity) for member in charter.members if member.identity not in receipts
+    ]
+    raise Waiting(
+        f"{stored}, and {needs}; the coordinator forwards it to {', '.join(missing)} once they are online "
+        "(`assent run` there); run this command again to check",
+        code="reply-undelivered",
+    )
+
+
+def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
+    """Ask the current coordinator for its list and for the requests with these ids (None: all)."""
+    connection.send(connection.person.look(ids, now(), os.urandom(32)))
+    if not connection.wait(lambda: connection.person.has_looked, LOOK_S):
+        progress(ListIncomplete(connection.person.trouble))
+
+
+def _require_list(connection: PersonConnection) -> None:
+    if not connection.person.has_listed:
+        raise PeerError(connection.silence, code="coordinator-unreachable")

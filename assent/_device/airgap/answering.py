@@ -1,0 +1,162 @@
+"""Process a bundle on the air-gapped signer: verify it, ask the owner, and produce the answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Mapping
+from dataclasses import dataclass
+from typing import ClassVar, Literal
+
+from assent._device.airgap.signer import AirGappedSigner
+from assent._device.joining.progress import Progress as PairingProgress
+from assent._device.joining.progress import forget, kept
+from assent._device.profile_files import profile_of
+from assent.cli.offline.participant import participant_file
+from assent.events import Event, Level, Progress
+from cluster.errors import ConfigError, one_line
+from cluster.joining.plan import Plan
+from cluster.joining.retries import tries
+from cluster.judge.profiles import Texts
+from cluster.keys.seed import Seed
+from cluster.messages.codec import decode
+from cluster.messages.kinds import SignedMessage
+from cluster.node.owner_commands import PolicyProposed
+from cluster.offline.attend import Wishes, attend
+from cluster.offline.owner import Owner
+from cluster.offline.round_trip import Brought, OfflineRun
+from cluster.process.offline_node import premises
+from cluster.process.party import Party, opened
+from cluster.storage.datadir import DataDir
+from cluster.wallets.charter import Charter
+from cluster.wallets.wallet import Wallet
+from policy.linting.offline import offline
+from taproot import RECEIVE, WalletPath
+
+__all__ = ["BundleResult", "NodeNotice", "PoolChanged", "WalletReady", "answer_bundle", "policy_proposal"]
+
+State = Literal["signed", "refused", "answered", "done"]
+
+
+class NodeNotice(Event, frozen=True):
+    """The node logged a notice while it processed the bundle."""
+
+    text: str
+
+    def describe(self) -> str:
+        return f"notice: {one_line(self.text)}"
+
+
+class PoolChanged(Event, frozen=True):
+    """A nonce pool was created or used. The owner notes `words` on paper, to detect a rollback of the pool later."""
+
+    level: ClassVar[Level] = Level.WARNING
+    wallet: str
+    remaining: str
+    words: str
+
+    def describe(self) -> str:
+        return (
+            f"nonce pool of wallet {self.wallet}: {self.remaining}\n"
+            f"  On your paper, strike out its last pool words and write: {self.words}"
+        )
+
+
+class WalletReady(Event, frozen=True):
+    """Key generation for a wallet has completed on this device."""
+
+    wallet: str
+    first_address: str
+
+    def describe(self) -> str:
+        return (
+            f"\nThe wallet {self.wallet} is ready. Send money to this address only if every device shows the same:\n"
+            f"\n{self.first_address}\n"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class BundleResult:
+    """The outcome of processing one bundle.
+
+    Attributes:
+        state: `signed` or `refused` for a payment, `answered` for any other answer, `done` if there is no answer.
+        answer: the message to carry back to an online device.
+        signer: this device's name in the roster.
+        request_id: the bundle's signing request, or `NO_ID`.
+        quorums: the number of quorums for which this device signed.
+        first_addresses: the first address of each wallet that the bundle completed, by name.
+    """
+
+    state: State
+    answer: SignedMessage | None
+    signer: str
+    request_id: bytes
+    quorums: int
+    first_addresses: Mapping[str, str]
+
+
+def policy_proposal(texts: Texts, file: str) -> PolicyProposed:
+    """Return a profile as a proposed policy. Raise ConfigError if an air-gapped signer cannot enforce it."""
+    for remark in offline(profile_of(texts, file)):
+        raise ConfigError(
+            f"{file}:{remark.line}: {remark.path} {remark.text}; {remark.mend}", code="policy-not-offline"
+        )
+    return PolicyProposed(texts.text, base=texts.base, payees=texts.payees)
+
+
+def answer_bundle(
+    datadir: DataDir,
+    unlock: Callable[[DataDir], Seed],
+    bundle: SignedMessage,
+    wishes: Wishes,
+    owner_for: Callable[[AirGappedSigner, Container[bytes]], Owner],
+    progress: Progress,
+) -> BundleResult:
+    """Verify a bundle, then unlock the signer and process the bundle.
+
+    `owner_for` returns the object that asks the owner. It receives the signer, and the digests of the charters that
+    the owner already approved during pairing.
+    """
+    with opened(datadir, "node") as party:
+        verified = Brought.read(bundle, party.need_roster(), party.part.identity)
+        with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
+            run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
+            incomplete = [wallet.wallet_id for wallet in keygen.wallets.values() if not wallet.may_receive]
+            try:
+                answer = attend(
+                    run, owner_for(AirGappedSigner(party, loaded), _paired_charters(party)), wishes
+                )
+            finally:
+                _report_changes(run, progress)
+            addresses = _finish_pairing(party.datadir, map(keygen.wallets.__getitem__, incomplete), progress)
+    state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
+    return BundleResult(
+        state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
+    )
+
+
+def _paired_charters(party: Party) -> frozenset[bytes]:
+    """Return the digests of the charter that was agreed during pairing, and of its retries."""
+    pairing = kept(party.datadir, "node", PairingProgress)
+    if pairing is None or pairing.agreed is None or not pairing.accepted:
+        return frozenset()
+    return frozenset(tries(decode(decode(pairing.agreed.plan, Plan).charter, Charter), party.need_roster()))
+
+
+def _report_changes(run: OfflineRun, progress: Progress) -> None:
+    for notice in run.notices:
+        if not notice.code:  # a notice with a code is an alarm, which the owner has already seen
+            progress(NodeNotice(notice.text))
+    for wallet_id, pool in run.pools.moved.items():
+        progress(PoolChanged(run.node.keygen.wallets[wallet_id].charter.name, pool.left, pool.words))
+
+
+def _finish_pairing(datadir: DataDir, wallets: Iterable[Wallet], progress: Progress) -> dict[str, str]:
+    """Return the first address of each of `wallets` that is now complete. If any is, delete the pairing state."""
+    complete = [wallet for wallet in wallets if wallet.may_receive]
+    addresses = {wallet.charter.name: wallet.public.address(WalletPath(RECEIVE, 0)) for wallet in complete}
+    for name, address in addresses.items():
+        progress(WalletReady(name, address))
+    if addresses:
+        forget(datadir, "node")
+        participant_file(datadir).unlink(missing_ok=True)
+    return addresses

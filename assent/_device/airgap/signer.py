@@ -1,0 +1,156 @@
+"""An air-gapped signer's unlocked data directory: its addresses, backups and status."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from assent.cli.backup import read_backup_file
+from cluster.admin.facts import called
+from cluster.admin.node_facts import backup_file_of
+from cluster.errors import Refused, StateError, UsageError
+from cluster.keys.seed import Seed
+from cluster.messages.states import Stage
+from cluster.node.plans import Plan
+from cluster.offline.pool import Kept, Pools
+from cluster.offline.round_trip import Premises
+from cluster.process.offline_node import premises
+from cluster.process.party import Party, opened
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+from cluster.wallets.wallet import Wallet
+from taproot import RECEIVE, WalletPath
+
+__all__ = ["AirGappedSigner", "PoolStatus", "SignerStatus", "WalletAddress", "WalletStatus", "open_signer"]
+
+
+@dataclass(frozen=True, slots=True)
+class WalletAddress:
+    """An address that the signer derived from its own copy of a wallet."""
+
+    wallet: str
+    address: str
+    path: WalletPath
+
+
+@dataclass(frozen=True, slots=True)
+class PoolStatus:
+    """How many nonces of a pool are unused. `summary` says so in words."""
+
+    left: int
+    size: int
+    summary: str
+
+
+@dataclass(frozen=True, slots=True)
+class WalletStatus:
+    """A wallet's key generation stage, and its nonce pool if it has one."""
+
+    name: str
+    stage: Stage
+    pool: PoolStatus | None
+
+
+@dataclass(frozen=True, slots=True)
+class SignerStatus:
+    """The signer's wallets, and the ids of its own policy changes that are not active yet."""
+
+    wallets: tuple[WalletStatus, ...]
+    pending_changes: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AirGappedSigner:
+    """A node without a network, loaded from its unlocked data directory."""
+
+    party: Party
+    premises: Premises
+
+    def receiving_address(self, wallet_name: str, index: int | None) -> WalletAddress:
+        """Return the receiving address at `index`, or the first unused address if `index` is None."""
+        wallet = self._complete_wallet(wallet_name)
+        index, end = wallet.next_receive if index is None else index, _window_end(wallet)
+        if index >= end:
+            raise UsageError(
+                f"--index {index} is beyond the gap limit; this device scans up to address {end - 1}",
+                code="index-beyond-gap",
+            )
+        return _address_at(wallet, WalletPath(RECEIVE, index))
+
+    def verify_address(self, wallet_name: str, script: bytes) -> WalletAddress:
+        """Find an output script among the wallet's addresses. Raise Refused if it is not within the gap limit."""
+        wallet = self._complete_wallet(wallet_name)
+        path = wallet.public.find(script, next_receive=wallet.next_receive, next_change=wallet.next_change)
+        if path is None:
+            raise Refused(
+                f"this is NOT an address of wallet {wallet.charter.name} (checked up to index "
+                f"{_window_end(wallet) - 1}); do not send funds to it",
+                code="foreign-address",
+            )
+        return _address_at(wallet, path)
+
+    def export_backup(self, wallet_name: str, file: Path) -> str:
+        """Write a wallet's backup to a new file, and return the wallet's name."""
+        plan = called(wallet_name, [plan for plan in self.premises.node.keygen.plans.values() if plan.sealed])
+        self._write_backup(plan, file, replace=False)
+        return plan.charter.name
+
+    def store_backup(self, plan: Plan) -> tuple[Path, bytes]:
+        """Write a new wallet's backup into the data directory. Return its path and the acknowledgement read back."""
+        file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
+        self._write_backup(plan, file, replace=True)
+        return file, read_backup_file(file)[1].acknowledgement
+
+    def status(self) -> SignerStatus:
+        """Return the signer's status. This destroys a nonce pool that was rolled back."""
+        node, pools = (
+            self.premises.node,
+            Pools(self.premises.vault, self.premises.drawer, self.premises.chain),
+        )
+        wallets = tuple(
+            WalletStatus(
+                plan.charter.name,
+                plan.stage,
+                _pool_status(pools.find(plan.charter.wallet_id, node.heads.lineage)),
+            )
+            for plan in node.keygen.plans.values()
+        )
+        return SignerStatus(wallets, tuple(change.terms.id for change in node.policies.own.pending.values()))
+
+    def _complete_wallet(self, name: str) -> Wallet:
+        wallet = called(name, self.premises.node.keygen.wallets.values())
+        if not wallet.may_receive:
+            raise StateError(
+                f"wallet {wallet.charter.name} is not complete on this device; run `assent offline export` on an "
+                "online device, and read that bundle here with `assent offline sign`",
+                code="wallet-incomplete",
+            )
+        return wallet
+
+    def _write_backup(self, plan: Plan, file: Path, *, replace: bool) -> None:
+        backup = backup_file_of(self.premises.node, self.premises.judge, self.party.roster_exact, plan)
+        write_private(file, backup.file.encode(), replace=replace)
+
+
+@contextmanager
+def open_signer(datadir: DataDir, unlock: Callable[[DataDir], Seed]) -> Iterator[AirGappedSigner]:
+    """Lock the data directory, decrypt its seed with `unlock`, and load the node."""
+    with opened(datadir, "node") as party:
+        party.need_roster()
+        with premises(party, party.keys(unlock(party.datadir))) as loaded:
+            yield AirGappedSigner(party, loaded)
+
+
+def _window_end(wallet: Wallet) -> int:
+    """Return the first receiving index beyond the gap limit."""
+    return wallet.public.gap_end(RECEIVE, next_receive=wallet.next_receive)
+
+
+def _address_at(wallet: Wallet, path: WalletPath) -> WalletAddress:
+    return WalletAddress(wallet.charter.name, wallet.public.address(path), path)
+
+
+def _pool_status(pool: Kept | None) -> PoolStatus | None:
+    return None if pool is None else PoolStatus(pool.size - pool.used, pool.size, pool.left)

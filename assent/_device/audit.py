@@ -1,0 +1,76 @@
+"""Load the record logs and transcripts of a cluster from files, and audit them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from cluster.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
+from cluster.errors import StateError
+from cluster.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
+from cluster.process.party import own_identity_beside
+from cluster.settings.files import profile_of_texts
+from cluster.storage.files import read_private
+from cluster.storage.reading import read_chain
+from cluster.storage.transcript_file import MAX_TRANSCRIPT_BYTES
+
+__all__ = ["audit_files", "load_record_log", "load_transcript"]
+
+_DATABASE = "records.sqlite3"
+
+
+def audit_files(paths: Iterable[Path]) -> Report:
+    """Audit databases, data directories and transcripts.
+
+    Raises:
+        StateError: a file cannot be read, or the files are not from the same cluster.
+    """
+    logs, transcripts = [], []
+    for path in paths:
+        file = _database_in(path) if path.is_dir() else path
+        if _is_transcript(file):
+            transcripts.append(load_transcript(file))
+        else:
+            logs.append(load_record_log(file))
+    try:
+        run = Run.of(logs, transcripts, profile_of_texts)
+    except Unreadable as error:
+        raise StateError(str(error), code="audit-unreadable") from None
+    return audit(run)
+
+
+def load_transcript(file: Path) -> SpokenFile:
+    """Read a transcript file. Raise StateError if it is malformed."""
+    try:
+        return SpokenFile(str(file), read_transcript(read_private(file, max_bytes=MAX_TRANSCRIPT_BYTES)))
+    except ValueError as error:
+        raise StateError(f"{file}: {error}", code="audit-unreadable") from None
+
+
+def load_record_log(file: Path) -> ChainFile:
+    """Read the record log in a database without verifying it, which is the audit's job."""
+    stored = read_chain(file)
+    rows = tuple(Row(row.height, row.record, row.prev, row.hash) for row in stored.rows)
+    altered = "" if stored.layout_is_ours else "the database was altered: its tables do not match its schema"
+    return ChainFile(str(file), rows, stored.noted, altered, own_identity_beside(file))
+
+
+def _database_in(directory: Path) -> Path:
+    """Return the only database in a data directory or in its network subdirectories."""
+    candidates = (directory / _DATABASE, *sorted(directory.glob(f"*/{_DATABASE}")))
+    databases = [file for file in candidates if file.exists()]
+    if len(databases) != 1:
+        problem = f"several databases ({', '.join(map(str, databases))})" if databases else f"no {_DATABASE}"
+        raise StateError(
+            f"{directory} contains {problem}; give the directory of one network, such as {directory}/regtest",
+            code="audit-unreadable",
+        )
+    return databases[0]
+
+
+def _is_transcript(file: Path) -> bool:
+    try:
+        with file.open("rb") as stream:
+            return stream.read(len(TRANSCRIPT_HEAD)) == TRANSCRIPT_HEAD
+    except OSError as error:
+        raise StateError(f"{file}: {(error.strerror or '').lower()}", code="audit-unreadable") from None
