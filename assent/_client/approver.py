@@ -67,6 +67,7 @@ class WalletFirstSeen(Event, frozen=True):
     fingerprint: tuple[str, ...]
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return f"{self.title} is new on this device. Compare its fingerprint with a node owner's:"
 
 
@@ -77,6 +78,7 @@ class ListIncomplete(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return (
             f"the list may be incomplete: {self.reason or 'the coordinator did not send all of it in time'}"
         )
@@ -89,6 +91,7 @@ class ClocksDiffer(Event, frozen=True):
     seconds: int
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return (
             f"  this machine's clock and the coordinator's differ by {self.seconds} s; "
             "the age of your approval is measured from your clock"

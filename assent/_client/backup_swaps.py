@@ -1,12 +1,13 @@
-"""Swaps on their way into a client's backup, and out of a backup into a client or a node."""
+"""Export the terms of Lightning swaps to a backup, and restore them on a client or node. A refund needs them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import ClassVar
 
-from assent.cli.call import Call
+from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
 from cluster.records.journal import note
 from cluster.records.log import Record
@@ -19,41 +20,55 @@ from cluster.wallets.wallet import Wallet
 from taproot.invoices import NotProven
 from taproot.swaps import read_swap, write_swap
 
-__all__ = ["clients_swaps", "give_client", "records_of_swaps", "swaps_of_file"]
+__all__ = ["SwapsDamaged", "clients_swaps", "give_client", "records_of_swaps", "swaps_of_file"]
 
 
-def swaps_of_file(call: Call, path: Path) -> list[bytes]:
-    """The terms in a backup. A damaged one is told of, and keeps nobody from the keys."""
-    whole, damaged = swaps_in(read_brought(path, max_bytes=MAX_FILE_BYTES))
+class SwapsDamaged(Event, frozen=True):
+    """Some swaps in a backup file cannot be read."""
+
+    level: ClassVar[Level] = Level.WARNING
+    file: str
+    count: int
+
+    def describe(self) -> str:
+        """Return the warning."""
+        return (
+            f"{self.file}: {self.count} of its swaps are DAMAGED; another copy or a node may still have them"
+        )
+
+
+def swaps_of_file(progress: Progress, path: Path) -> list[bytes]:
+    """Return the intact swap terms in a backup file. Damaged swaps are only reported, so they never block recovery."""
+    intact, damaged = swaps_in(read_brought(path, max_bytes=MAX_FILE_BYTES))
     if damaged:
-        call.output.talk(f"{path}: {damaged} of its swaps are DAMAGED; another copy or a node may have them")
-    return whole
+        progress(SwapsDamaged(str(path), damaged))
+    return intact
 
 
-def records_of_swaps(told: list[bytes], wallet: Wallet, at_ms: int) -> Iterator[Record]:
-    """What a node that is made again remembers of them."""
-    for terms in told:
+def records_of_swaps(swaps: list[bytes], wallet: Wallet, at_ms: int) -> Iterator[Record]:
+    """Yield the records that restore these swaps on a recovered node, skipping invalid terms."""
+    for terms in swaps:
         with suppress(NotProven):
             swap = read_swap(terms)
             yield note(SwapRecord(at_ms, swap.invoice.payment_hash, write_swap(swap)), wallet.wallet_id)
 
 
-def give_client(told: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
-    """Keep them in a client's file of coins."""
+def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
+    """Store the terms of these swaps in a client's wallet database."""
     from cluster.walletdb.database import WalletDb
     from cluster.walletdb.swaps import Swaps
 
-    if told:
-        with WalletDb.opened(datadir, wallet) as book:
-            Swaps(book).take(told)
+    if swaps:
+        with WalletDb.opened(datadir, wallet) as database:
+            Swaps(database).take(swaps)
 
 
 def clients_swaps(wallet: Wallet, datadir: DataDir) -> list[bytes]:
-    """The terms in a client's file of coins, the newest first; none where it has no file that opens."""
+    """Return the swap terms in a client's wallet database, newest first, or [] if it is missing or unreadable."""
     if datadir.coins_file(wallet.wallet_id).exists():
         from cluster.walletdb.database import WalletDb
         from cluster.walletdb.swaps import Swaps
 
-        with suppress(ClusterError), WalletDb.opened(datadir, wallet) as book:
-            return Swaps(book).terms()
+        with suppress(ClusterError), WalletDb.opened(datadir, wallet) as database:
+            return Swaps(database).terms()
     return []

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import click
 
+from assent._client.backups import check_copy, clients_backup, read_backup_file
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.values import duration_s
-from assent.cli.backup import check_copy, clients_backup, read_backup_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from cluster.devices.client_views import DrillView

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.records import book_of, wallet_of
 from assent._client.state import Known
-from assent.cli.wallets import shown_wallet
+from assent._client.wallets import shown_wallet
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import click
 
+from assent._client.backups import export_backup
 from assent._client.derivations import placed
 from assent._client.records import book_of, wallet_of
 from assent._client.session import ClientSession, requests_for
 from assent._client.signing_events import CoordinatorNotNotified
-from assent.cli.backup import backup_file
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
@@ -180,7 +180,7 @@ def _kept(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
             found = wallet_of(book_of(party), name).wallet
             assert found is not None  # wallet_of gives finished ones only
             return found, party.need_roster()
-    backup, found = read_backup(backup_file(datadir, name)[2])
+    backup, found = read_backup(export_backup(datadir, name).content)
     return found, backup.read_roster()
 
 

@@ -9,18 +9,18 @@ from pathlib import Path
 
 import click
 
+from assent._client.backups import export_backup
 from assent._client.records import book_of, wallet_of
 from assent._client.signing import SigningResult, ask
 from assent._client.state import Known, synced_wallet
 from assent._client.sync_progress import SyncProgress
 from assent._client.values import duration_s
 from assent._client.verdicts import Verdicts, outcome_error, report_news, send_used
-from assent.cli.backup import backup_file
+from assent._client.wallet_list import list_wallets
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile
 from assent.cli.sign import give_partly
-from assent.cli.wallet_list import wallets_of
 from chain.source import ChainFault, NoEvidence, Seen
 from cluster.admin.replies import NodeWallet
 from cluster.devices.asked import Asked, same_request
@@ -155,7 +155,8 @@ def rescue(
 
 def _wallet(datadir: DataDir, role: str, name: str) -> tuple[str, Backup, Wallet]:
     """What holds the coins, as it is kept here; StateError where that is only in the making."""
-    name, stage, file = backup_file(datadir, name)
+    exported = export_backup(datadir, name)
+    name, stage, file = exported.name, exported.stage, exported.content
     backup, found = read_backup(file)
     if stage not in {Stage.COPIED, Stage.COMPLETE}:
         raise StateError(f"wallet {name} is only in the making, so it holds nothing")
@@ -244,14 +245,14 @@ def _addresses_used(datadir: DataDir, role: str, name: str) -> tuple[int, int]:
         assert known.wallet is not None  # wallet_of gives finished ones only
         receive, change = known.wallet.next_indexes
         return max(receive, known.next_address), change
-    found = next(one for one in wallets_of(datadir) if one.name == name)
+    found = next(one for one in list_wallets(datadir) if one.name == name)
     return found.next_receive, found.next_change
 
 
 def _script(datadir: DataDir, role: str, name: str, to: str, network: Network) -> bytes:
     """Where it all goes: what was said, or what this node's policy says."""
     if not to and role == "node":
-        wallet = next(one for one in wallets_of(datadir) if one.name == name)
+        wallet = next(one for one in list_wallets(datadir) if one.name == name)
         known = wallet.rescue if isinstance(wallet, NodeWallet) else ()
         if len(known) > 1:
             raise UsageError(f"the policy names several places: choose with --to ({', '.join(known)})")

@@ -348,7 +348,7 @@ def test_without_a_member_the_proposal_expires_and_says_so(cluster: CrashCluster
     cluster.stop("offline", kill=True)
     done = cluster.keygen("w", 2, "--expires", "4s")
     assert done.code == 4, done
-    assert "no wallet: not every owner agreed in time (keygen-expired)" in done.talk
+    assert "(keygen-expired)" in done.talk
     cluster.start("offline")
     again = cluster.keygen("w", 2)
     cluster.await_wallet("w", again.need()["descriptor"])

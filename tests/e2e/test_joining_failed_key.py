@@ -40,7 +40,7 @@ def test_a_key_that_was_not_made_in_time_is_made_by_the_same_commands(tmp_path: 
         devices.people["phone"].sets_up(phone)
         devices.compare()
         assert phone.end() == 9
-        home.see(r"not every owner agreed in time")
+        home.see(r"keygen-expired")
         assert home.end() != 0
         for name, command in {"home": "start", "phone": "join"}.items():
             devices.begin(name, command, *QUICK).answer("Passphrase: ", f"the passphrase of {name}")

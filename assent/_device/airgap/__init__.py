@@ -1,1 +1,1 @@
-"""The air-gapped signer's workflows, and the online end of its round trips."""
+"""The air-gapped signer's workflows."""

@@ -42,6 +42,7 @@ class NodeNotice(Event, frozen=True):
     text: str
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return f"notice: {one_line(self.text)}"
 
 
@@ -54,6 +55,7 @@ class PoolChanged(Event, frozen=True):
     words: str
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return (
             f"nonce pool of wallet {self.wallet}: {self.remaining}\n"
             f"  On your paper, strike out its last pool words and write: {self.words}"
@@ -67,6 +69,7 @@ class WalletReady(Event, frozen=True):
     first_address: str
 
     def describe(self) -> str:
+        """Return the message for the user."""
         return (
             f"\nThe wallet {self.wallet} is ready. Send money to this address only if every device shows the same:\n"
             f"\n{self.first_address}\n"

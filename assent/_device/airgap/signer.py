@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from assent.cli.backup import read_backup_file
+from assent._client.backups import read_backup_file
 from cluster.admin.facts import called
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, UsageError

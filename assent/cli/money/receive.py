@@ -7,8 +7,8 @@ from pathlib import Path
 
 import click
 
+from assent._client.addresses import client_address
 from assent._client.values import script_of
-from assent.cli.addresses import client_address
 from assent.cli.call import Call, common
 from assent.cli.known_wallet import known_wallet
 from cluster.errors import StateError, UsageError

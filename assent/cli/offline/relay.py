@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from assent._client.session import ClientSession
+from assent._client.wallet_list import list_wallets
+from assent._client.wallets import shown_wallet
 from assent.cli.call import Call
 from assent.cli.client import as_client
-from assent.cli.wallet_list import wallets_of
-from assent.cli.wallets import shown_wallet
 from assent.node import Node
 from cluster.errors import ConfigError, PeerError
 from cluster.messages.codec import decode
@@ -79,4 +79,6 @@ def _by_client(client: ClientSession, asked: BundleAsk) -> BundleTold:
 
 
 def _wallets_of_node(datadir: DataDir) -> list[Wallet]:
-    return [shown_wallet(datadir, one.name)[0] for one in wallets_of(datadir) if one.stage == Stage.COMPLETE]
+    return [
+        shown_wallet(datadir, one.name)[0] for one in list_wallets(datadir) if one.stage == Stage.COMPLETE
+    ]

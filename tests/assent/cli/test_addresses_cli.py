@@ -55,7 +55,7 @@ def test_a_client_goes_on_after_a_thousand_addresses(
         party.append_records(AddressRecord(1, 999), wallet_id=home.wallet.wallet_id)
     code, _, said = address(capsys, "--new", *AT_CLIENT)
     assert code == 2
-    way = said.partition("say so: assent ")[2].split()
+    way = said.rpartition("assent ")[2].replace("`", "").split()
     assert way == ["address", "--used", "1000"]
     assert run([*way, *AT_CLIENT]) == 0
     code, found, _ = address(capsys, "--new", *AT_CLIENT)

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from worlds.world import World
 
-from assent.cli.backup import read_backup_file
+from assent._client.backups import read_backup_file
 from assent.cli.log import Log
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode

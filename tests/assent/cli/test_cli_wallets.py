@@ -8,7 +8,7 @@ from worlds.spends import STRANGER, payment
 from worlds.world import World
 
 from assent.cli.psbt import _inspected, _lines, _quorum
-from assent.cli.wallet_list import _line
+from assent.cli.wallet_list import _row
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
 from cluster.wallets.charter import LeafPlan
@@ -32,10 +32,10 @@ def wallet() -> Wallet:
 
 def test_a_list_says_of_each_how_many_sign_and_by_what(wallet: Wallet) -> None:
     """The co-signer who is no node counts among those of whom so many sign."""
-    assert _line(wallet_facts(wallet, "complete")) == (
+    assert _row(wallet_facts(wallet, "complete")) == (
         "shared: 2 of 3, musig2, regtest, complete; leaves: late"
     )
-    assert _line(wallet_facts(World(2, 3).make_wallet(), "made")) == "vault: 2 of 3, frost, regtest, made"
+    assert _row(wallet_facts(World(2, 3).make_wallet(), "made")) == "vault: 2 of 3, frost, regtest, made"
 
 
 def seen(psbt: bytes, *known: Wallet) -> PsbtFacts:

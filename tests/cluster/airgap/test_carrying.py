@@ -81,9 +81,9 @@ def test_a_pulled_stick_keeps_the_older_bundle(monkeypatch):
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        ("in --out notes", 3, "not overwritten"),
-        ("in --out link", 3, "not overwritten"),
-        ("in --page in", 3, "not overwritten"),
+        ("in --out notes", 3, "already exists"),
+        ("in --out link", 3, "already exists"),
+        ("in --page in", 3, "already exists"),
         ("in --out gone/x", 3, "no such folder"),
         ("in --out x --page x", 2, "same file"),
         ("in --out -", 2, "--text prints"),
@@ -92,9 +92,9 @@ def test_a_pulled_stick_keeps_the_older_bundle(monkeypatch):
         ("gone", 3, "no such file"),
         ("notes", 2, "notes: no bundle"),
         ("empty", 2, "no PNG"),
-        ("torn.png", 2, "torn.png: this picture is damaged"),
+        ("torn.png", 2, "torn.png: cannot decode this image"),
         ("--camera gone", 3, "no such camera"),
-        ("--camera notes", 3, "cannot be opened"),
+        ("--camera notes", 3, "cannot open the camera"),
     ],
 )
 def test_bad_input_is_one_line(words, code, said, capfd):
@@ -111,7 +111,7 @@ def test_bad_input_is_one_line(words, code, said, capfd):
 def test_without_the_extra_it_is_named(monkeypatch, capfd):
     monkeypatch.setitem(sys.modules, "cv2", None)
     assert run("--camera", "in") == 3
-    assert "extra `camera`" in capfd.readouterr().err
+    assert "`camera` extra" in capfd.readouterr().err
 
 
 @pytest.mark.parametrize("kind", ["png", "JPG", "webp"])

@@ -1,0 +1,172 @@
+"""Export a wallet's backup, and verify a copy of it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_file
+from assent._client.records import book_of, wallet_of
+from assent.events import Progress
+from assent.node import Node, process_of
+from cluster.devices.taking import taken
+from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.errors import ConfigError, UsageError
+from cluster.process.config import read_config
+from cluster.process.party import Party, opened
+from cluster.records.journal import WalletBorn, note
+from cluster.records.log import Record
+from cluster.roster.roster import match_words
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import (
+    MAX_FILE_BYTES,
+    Backup,
+    BackupError,
+    backup_of,
+    made_ms_in,
+    read_backup,
+    write_backup,
+)
+from cluster.wallets.wallet import Wallet
+
+__all__ = [
+    "ExportedBackup",
+    "VerifiedCopy",
+    "birthdays",
+    "check_copy",
+    "clients_backup",
+    "export_backup",
+    "read_backup_file",
+    "verify_copy",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class ExportedBackup:
+    """The content of a wallet's backup file, with the wallet's name and key generation stage."""
+
+    name: str
+    stage: str
+    content: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedCopy:
+    """An intact copy of a wallet's backup.
+
+    Attributes:
+        local_name: the wallet's name on this device, which differs from its charter's if that name was taken.
+        stage: the wallet's stage on a node, and `verified` on any other device.
+        is_confirmed: True if this device is a node, which has now acknowledged the copy.
+    """
+
+    wallet: Wallet
+    local_name: str
+    stage: str
+    is_confirmed: bool
+    fingerprint: tuple[str, ...]
+
+
+def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
+    """Return a wallet's backup from a client's records, or from the running node or coordinator."""
+    if read_config(datadir).role != "client":
+        reply = process_of(datadir).backup(name)
+        return ExportedBackup(reply.wallet, reply.stage, reply.file.encode())
+    with opened(datadir, "client") as party:
+        book = book_of(party)
+        if not name and len(book.wallets) > 1:
+            raise UsageError(
+                f"there are several wallets ({', '.join(book.wallets)}); choose one with --wallet",
+                code="ambiguous-wallet",
+            )
+        entry = wallet_of(book, name)
+        swaps = [] if entry.wallet is None else clients_swaps(entry.wallet, datadir)
+        content = write_backup(clients_backup(party, book, entry), entry.made_ms, swaps)
+        return ExportedBackup(name or next(iter(book.wallets)), entry.stage, content)
+
+
+def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCopy:
+    """Verify a copy of a backup against this device's data. Raise ConfigError if it is damaged or differs.
+
+    A running node then acknowledges the wallet. A client imports the copy's swaps, and the wallet if it lacks it.
+    """
+    copy, wallet = read_backup_file(path)
+    swaps = swaps_of_file(progress, path)
+    role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
+    if role == "client":
+        name = _import_wallet(datadir, path, copy, wallet)
+        give_client(swaps, wallet, datadir)
+    else:
+        check_copy(path, copy, read_backup(export_backup(datadir, name).content)[0])
+    if role == "node":
+        stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
+    return VerifiedCopy(wallet, name, stage, role == "node", tuple(match_words("wallet", copy.recovery_data)))
+
+
+def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
+    """Read a backup file, or a file with the texts of a backup's QR codes. Raise ConfigError if it is invalid."""
+    try:
+        return read_backup(read_brought(path, max_bytes=MAX_FILE_BYTES))
+    except BackupError as error:
+        raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
+
+
+def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
+    """Return a record of each wallet's creation time, for the backup files in `paths` that state one."""
+    created = [made_ms_in(read_brought(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
+    return [
+        note(WalletBorn(at_ms, created_ms), wallet.wallet_id)
+        for created_ms, wallet in zip(created, wallets, strict=True)
+        if created_ms
+    ]
+
+
+def clients_backup(party: Party, book: WalletBook, entry: Proposed) -> Backup:
+    """Build the backup of a wallet from a client's records. Its key generation must have finished."""
+    assert entry.wallet is not None
+    return backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values())
+
+
+def check_copy(path: Path, copy: Backup, original: Backup) -> None:
+    """Raise ConfigError unless `copy` equals `original`. Acknowledgements are ignored: they come after the copy."""
+    charter = copy.read_charter()
+    if charter.wallet_id != original.read_charter().wallet_id:
+        raise ConfigError(
+            f"{path} is a backup of another wallet ({charter.name})", code="backup-wrong-wallet"
+        )
+    if replace(copy, acks=()) != replace(original, acks=()):
+        raise ConfigError(
+            f"{path} differs from this device's backup; make a new copy with "
+            f"`assent backup show --wallet {charter.name}`",
+            code="backup-differs",
+        )
+
+
+def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -> str:
+    """Add the wallet to a client that lacks it, and return its name there."""
+    with opened(datadir, "client") as party:
+        party.need_roster()
+        book = book_of(party)
+        for entry in book.wallets.values():
+            if entry.charter.wallet_id == wallet.wallet_id:
+                check_copy(path, copy, clients_backup(party, book, entry))
+        if copy.roster != party.roster_exact:
+            raise ConfigError(
+                f"wallet {wallet.charter.name} belongs to another roster than this client",
+                code="backup-wrong-roster",
+            )
+        try:
+            at_ms = time.time_ns() // 1_000_000
+            records = taken([(copy, wallet)], book, at_ms, lambda _: (0, 0))
+            if wallet.wallet_id not in book.by_id:
+                records += birthdays([path], [wallet], at_ms)
+            party.store.append(records)
+        except BackupError as error:
+            raise ConfigError(str(error), code="invalid-backup") from None
+        entries = book_of(party).wallets.items()
+        return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)

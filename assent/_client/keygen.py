@@ -1,0 +1,276 @@
+"""Create a wallet: propose its charter to the nodes, and wait until every owner has approved it and made a backup."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from assent._client.session import ClientSession
+from assent.events import Event
+from cluster.devices.charter_text import Shape, Template
+from cluster.devices.client_views import KeygenView
+from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
+from cluster.messages.codec import encode
+from cluster.messages.states import Told
+from cluster.process.device_connection import now
+from cluster.roster.roster import (
+    MAX_WALLET_INDEX,
+    NAME,
+    ROSTER_VERSION,
+    NodeEntry,
+    Roster,
+    RosterError,
+    digest,
+    wallet_keys,
+)
+from cluster.wallets.charter import Charter, CharterMember, check_charter
+from cluster.wallets.wallet import Wallet, check_named_wallets
+
+__all__ = ["KeygenProgressed", "Proposal", "check_wallet_name", "make_wallet", "prepare_proposal"]
+
+_STATES = {
+    "asked": "waiting for approval",
+    "agreed": "its owner agreed",
+    "first-message": "key generation round 1 sent",
+    "second-message": "key generation round 2 sent",
+    "copy-awaited": "key generated, waiting for a confirmed backup",
+    "unfinished": "key generation failed on this node",
+    "acknowledged": "backup confirmed",
+    "declined": "declined",
+    "unreachable": "cannot be reached",
+    "version-mismatch": "runs an incompatible version of Assent",
+}
+
+_OWNER_COMMANDS = {
+    "asked": "`assent approve {charter}`",
+    "copy-awaited": "`assent backup show --wallet {wallet} --out FILE` and `assent backup check FILE`",
+    "unreachable": "`assent run`",
+}
+
+
+class KeygenProgressed(Event, frozen=True):
+    """A node reached a new state in a key generation.
+
+    `state` is the coordinator's code for it, and `next_commands` is what the node's owner must run, if anything.
+    """
+
+    node: str
+    state: str
+    next_commands: str = ""
+
+    def describe(self) -> str:
+        """Return the node's state, and what its owner must do next."""
+        action = f"; its owner must run {self.next_commands}" if self.next_commands else ""
+        return f"  {self.node}: {_STATES.get(self.state, self.state)}{action}"
+
+
+@dataclass(frozen=True, slots=True)
+class Proposal:
+    """A wallet's charter, and this client's earlier proposal of the same charter if there is one."""
+
+    charter: Charter
+    earlier: Proposed | None
+
+    @property
+    def existing(self) -> Wallet | None:
+        """The wallet, if the earlier proposal has already produced it."""
+        return None if self.earlier is None else self.earlier.wallet
+
+    @property
+    def encoded(self) -> bytes:
+        """The charter's exact bytes, from which its id and fingerprint are computed."""
+        return encode(self.charter) if self.earlier is None else self.earlier.exact
+
+
+def check_wallet_name(name: str) -> None:
+    """Raise UsageError if `name` is not a valid wallet name."""
+    if not NAME.fullmatch(name):
+        raise UsageError(
+            "--name must have 1 to 31 characters from a-z, 0-9 and -, and must not start with -",
+            code="invalid-name",
+        )
+
+
+def prepare_proposal(
+    client: ClientSession, name: str, members: Sequence[str], template: Template, index: int | None
+) -> Proposal:
+    """Build the charter of a new wallet, or find the same proposal from an earlier run. Nothing is sent or stored.
+
+    Args:
+        members: the names of the nodes; empty for all nodes of the roster.
+        index: the derivation index of the nodes' keys; None for the lowest that this client has not used.
+    """
+    roster, book = client.party.need_roster(), client.book
+    nodes = _select_nodes(roster, members)
+    parts = template.parts([node.name for node in nodes], book.wallets)
+    signers = len(nodes) + parts.cosigning
+    threshold = template.threshold or signers
+    if not 1 <= threshold <= signers:
+        raise UsageError(
+            f"--threshold must be between 1 and {signers}, the number of signers", code="invalid-threshold"
+        )
+    shape = Shape(template.scheme, threshold, parts)
+    earlier = _earlier_proposal(book, name, shape, nodes, index)
+    return Proposal(
+        earlier.charter if earlier else _new_charter(roster, book, name, shape, nodes, index), earlier
+    )
+
+
+def make_wallet(
+    client: ClientSession,
+    charter: Charter,
+    earlier: Proposed | None,
+    timeout_s: int,
+    life_s: int,
+    *,
+    manual: bool = False,
+) -> Wallet:
+    """Propose a charter or resume `earlier`, wait for the nodes, and store the wallet.
+
+    A new proposal expires after `life_s` seconds unless every owner has approved it. Set `manual` if the owners
+    approve and back up the wallet by hand, rather than as part of pairing; events then name their commands.
+
+    Raises:
+        Waiting: the wallet is not complete after `timeout_s` seconds; call again to resume.
+        Refused: an owner or the coordinator declined, or the proposal expired.
+        Misbehaviour: key generation failed.
+    """
+    charter_id, roster = digest(encode(charter)), client.party.need_roster()
+    states: dict[bytes, KeygenProgressed] = {}
+    with client.line() as connection:
+        if earlier is not None:
+            view = KeygenView(earlier.charter, earlier.request)
+            if earlier.expires_at_ms <= now().wall_ms:
+                view.state = Told.ASKED_BEFORE  # the signed proposal has expired, so it cannot be resent
+            connection.client.keygen[charter_id] = view
+        else:
+            connection.send(
+                connection.client.propose(charter, now(), os.urandom(32), life_ms=life_s * 1000)[1]
+            )
+        view = connection.client.keygen[charter_id]
+
+        def has_ended() -> bool:
+            for identity, node in view.nodes.items():
+                commands = _OWNER_COMMANDS.get(node.reach, "") if manual else ""
+                commands = commands.format(charter=charter_id.hex()[:16], wallet=charter.name)
+                event = KeygenProgressed(roster.name_of(identity), node.reach, commands)
+                if states.get(identity) != event:
+                    states[identity] = event
+                    client.progress(event)
+            return view.wallet is not None or view.state in {Told.FAILED, Told.REJECTED}
+
+        ended = connection.wait(has_ended, timeout_s)
+        if ended and view.wallet is None:
+            connection.send(connection.client.give_up(charter_id, now(), os.urandom(32)))
+    if view.wallet is not None:
+        return view.wallet
+    if not ended:
+        raise _waiting(view, list(states.values()), connection.client.trouble)
+    raise _failure(view, roster)
+
+
+def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]:
+    nodes = {node.name: node for node in roster.nodes}
+    for name in names:
+        if name not in nodes:
+            raise UsageError(
+                f"--members: {name} is not a node of the roster ({', '.join(nodes)})", code="unknown-node"
+            )
+    if len(set(names)) != len(names):
+        raise UsageError("--members: duplicate name; list each node once", code="duplicate-name")
+    return tuple(nodes[name] for name in names or nodes)
+
+
+def _earlier_proposal(
+    book: WalletBook, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
+) -> Proposed | None:
+    """Return the latest proposal of this name that has not failed. Raise ConfigError if its parameters differ."""
+    proposals = [entry for entry in book.proposed.values() if entry.charter.name == name and not entry.failed]
+    if not proposals:
+        return None
+    charter = proposals[-1].charter
+    same_members = [member.identity for member in charter.members] == [node.identity for node in nodes]
+    if not same_members or not shape.fits(charter) or index not in {None, charter.index}:
+        raise ConfigError(
+            f"this client has already proposed a wallet {name} with other parameters; choose another name",
+            code="wallet-name-taken",
+        )
+    return proposals[-1]
+
+
+def _new_charter(
+    roster: Roster, book: WalletBook, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
+) -> Charter:
+    index = _key_index(book, index)
+    charter = Charter(
+        version=ROSTER_VERSION,
+        network=roster.network,
+        cluster_id=roster.cluster_id,
+        wallet_id=os.urandom(32),
+        name=name,
+        scheme=shape.scheme,
+        spec=shape.spec,
+        index=index,
+        t=shape.threshold,
+        members=tuple(CharterMember(node.identity, *wallet_keys(node, index)) for node in nodes),
+        outsiders=shape.parts.outsiders,
+        favourite=shape.favourite(len(nodes)),
+        leaves=shape.parts.leaves,
+    )
+    try:
+        check_charter(charter, roster)
+        check_named_wallets(charter, book.known)
+    except RosterError as error:
+        raise UsageError(f"cannot create this wallet: {error}", code="invalid-charter") from None
+    return charter
+
+
+def _key_index(book: WalletBook, requested: int | None) -> int:
+    used = book.spent_indexes
+    unused = (index for index in range(MAX_WALLET_INDEX + 1) if index not in used)
+    index = next(unused, None) if requested is None else requested
+    if index is None:
+        raise StateError(
+            f"this client has used all {MAX_WALLET_INDEX + 1} key indexes", code="key-indexes-exhausted"
+        )
+    if not 0 <= index <= MAX_WALLET_INDEX:
+        raise UsageError(f"--index must be between 0 and {MAX_WALLET_INDEX}", code="invalid-index")
+    return index
+
+
+def _waiting(view: KeygenView, states: Sequence[KeygenProgressed], connection_fault: str) -> Waiting:
+    if not view.nodes:
+        reason = f" ({connection_fault})" if connection_fault else ""
+        return Waiting(
+            f"the coordinator has not answered about this wallet{reason}; check that it runs (`assent run`), "
+            "then run this command again",
+            code="coordinator-unreachable",
+        )
+    pending = [event.describe().strip() for event in states if event.state != "acknowledged"]
+    codes = f"; {', '.join(view.codes)}" if view.codes else ""
+    return Waiting(
+        f"the wallet is not finished yet ({'; '.join(pending)}{codes}); run this command again to continue",
+        code="keygen-waiting",
+    )
+
+
+def _failure(view: KeygenView, roster: Roster) -> Refused | Misbehaviour:
+    codes = ", ".join(view.codes) or "no reason given"
+    declined = [roster.name_of(identity) for identity, node in view.nodes.items() if node.reach == "declined"]
+    if declined:
+        return Refused(
+            f"no wallet was created: {', '.join(declined)} declined ({codes})", code="keygen-declined"
+        )
+    if view.state == Told.REJECTED:
+        return Refused(
+            f"the coordinator rejected the proposal as invalid or because too many are open ({codes}); see its log",
+            code="keygen-rejected",
+        )
+    if "keygen-expired" in view.codes:
+        return Refused(
+            "the proposal expired before every owner approved it (keygen-expired); run this command again",
+            code="keygen-expired",
+        )
+    return Misbehaviour(f"key generation failed ({codes}); run this command again", code="keygen-failed")

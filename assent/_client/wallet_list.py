@@ -1,0 +1,40 @@
+"""List the wallets of a data directory. Imports are late here, because `assent wallets` must start fast."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.admin.replies import WalletShown
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+
+__all__ = ["list_wallets"]
+
+
+def list_wallets(datadir: DataDir) -> Sequence[WalletShown]:
+    """Return the wallets in a client's or approver's records, or those of a running node or coordinator."""
+    role = read_config(datadir).role
+    if role in {"client", "person"}:
+        return _stored_wallets(datadir, role)
+    from assent.node import process_of
+
+    return process_of(datadir).wallets()
+
+
+def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
+    from assent._client.records import book_of
+    from cluster.admin.wallet_facts import wallet_facts
+    from cluster.process.party import opened
+
+    with opened(datadir, role) as party:
+        if role == "client":
+            return [
+                replace(wallet_facts(entry.wallet, entry.stage), name=name)
+                for name, entry in book_of(party).wallets.items()
+                if entry.wallet
+            ]
+        from cluster.devices.person_book import PersonBook
+
+        return [wallet_facts(wallet, "complete") for wallet in PersonBook.of(party.standing).wallets.values()]

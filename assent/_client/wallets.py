@@ -1,0 +1,87 @@
+"""Read a wallet's public data from a client's records, or from a running node or coordinator."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from assent._client.records import book_of, wallet_of
+from assent.node import process_of
+from cluster.admin.replies import WalletShown
+from cluster.errors import ConfigError, Refused, StateError, UsageError
+from cluster.messages.states import Stage
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.roster.roster import Roster
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
+from cluster.wallets.wallet import Wallet
+from taproot import same_wallet
+
+__all__ = ["known_thresholds", "require_complete", "running_wallet", "shown_wallet", "verify_descriptor"]
+
+
+def require_complete(wallet: Wallet | None) -> Wallet:
+    """Return the wallet if it may receive funds. Raise StateError until every owner has confirmed a backup."""
+    if wallet is None or not wallet.may_receive:
+        raise _incomplete("this wallet")
+    return wallet
+
+
+def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wallet]:
+    """Fetch a complete wallet from the running node or coordinator. An empty name selects the only wallet."""
+    process = process_of(datadir)
+    listed = process.wallets()
+    matches = [summary for summary in listed if name in {"", summary.name}]
+    if len(matches) != 1:
+        names = ", ".join(summary.name for summary in listed) or "none"
+        if matches:
+            raise ConfigError(
+                f"there are several wallets ({names}); choose one with --wallet", code="ambiguous-wallet"
+            )
+        raise ConfigError(f"no wallet {name or 'exists'} here; wallets: {names}", code="unknown-wallet")
+    [summary] = matches
+    if summary.stage != Stage.COMPLETE:
+        raise _incomplete(f"wallet {summary.name}")
+    return summary, *read_backup(process.backup(summary.name).file.encode())
+
+
+def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
+    """Return a complete wallet and its roster, on a client, node or coordinator. Raise StateError if incomplete."""
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            return require_complete(wallet_of(book_of(party), name).wallet), party.need_roster()
+    _, backup, wallet = running_wallet(datadir, name)
+    return wallet, backup.read_roster()
+
+
+def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
+    """Return the signing threshold of each wallet in this data directory, by wallet id."""
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            return book_of(party).thresholds
+    return {bytes.fromhex(summary.wallet_id): summary.t for summary in process_of(datadir).wallets()}
+
+
+def verify_descriptor(wallet: Wallet, file: Path) -> None:
+    """Raise Refused unless the descriptor in `file` derives the wallet's addresses, or UsageError if it is invalid."""
+    try:
+        difference = same_wallet(wallet.public, read_brought(file, max_bytes=MAX_FILE_BYTES).decode())
+    except UnicodeDecodeError:
+        raise UsageError(f"{file}: this is not a descriptor", code="invalid-descriptor") from None
+    except StateError as error:
+        raise UsageError(str(error)) from None
+    except ValueError as error:
+        raise UsageError(f"{file}: {error}", code="invalid-descriptor") from None
+    if difference is not None:
+        raise Refused(
+            f"{file} does not describe wallet {wallet.charter.name}: {difference}", code="descriptor-mismatch"
+        )
+
+
+def _incomplete(wallet: str) -> StateError:
+    return StateError(
+        f"{wallet} is not finished and has no address yet; each node's owner must first confirm a copy of its backup "
+        "with `assent backup check FILE`",
+        code="wallet-incomplete",
+    )
