@@ -1,4 +1,4 @@
-"""`assent evidence`: what this machine can prove of others, and whether what somebody else says holds."""
+"""`assent evidence`: list, export and verify proofs that a member broke the protocol."""
 
 from __future__ import annotations
 
@@ -7,16 +7,13 @@ from pathlib import Path
 import click
 from msgspec.structs import asdict
 
-from assent._device.roster import read_roster
+from assent._device.evidence import assess, verify_evidence_file
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
+from assent.events import Level
 from assent.node import process_of
-from cluster.errors import AuthenticationError, StateError, UsageError, one_line
-from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
-from cluster.evidence.proof import Evidence, Finding, NotProven, prove
-from cluster.messages.codec import encode
+from cluster.errors import UsageError, one_line
 from cluster.roster.roster import match_words
-from cluster.settings.brought import read_brought
 from cluster.storage.files import write_public
 
 __all__ = ["evidence"]
@@ -24,49 +21,47 @@ __all__ = ["evidence"]
 
 @click.group()
 def evidence() -> None:
-    """Prove who broke the protocol, by their own signed letters, and check such a proof."""
+    """List, export and verify proofs that a member broke the protocol.
+
+    A proof consists of messages that the member itself signed.
+    """
 
 
 @evidence.command("list")
 @common
 def evidence_list(call: Call) -> None:
-    """List what this running node or coordinator has letters of."""
-    found = process_of(call.locate()).evidence()
-    rows = [f"{one.id}  {one.code}  {one.role} {one.about}" for one in found]
-    call.output.give({"evidence": found}, "\n".join(rows) or "nothing is proven of anybody")
+    """List the evidence that this running node or coordinator has collected."""
+    items = process_of(call.locate()).evidence()
+    rows = [f"{item.id}  {item.code}  {item.role} {item.about}" for item in items]
+    call.output.give({"evidence": items}, "\n".join(rows) or "nothing is proven of anybody")
 
 
 @evidence.command("show")
 @common
 @click.argument("id_", metavar="ID")
 def evidence_show(call: Call, *, id_: str) -> None:
-    """Show one piece of evidence, and what it proves."""
-    reply = process_of(call.locate()).evidence_file(_id(id_))
-    proof = _read(reply.file.encode(), "the evidence")
-    facts: dict[str, object] = {key: value for key, value in asdict(reply).items() if key != "file"}
-    try:
-        finding = prove(proof)
-    except NotProven as doubt:
-        facts |= {"proven": False, "why": one_line(str(doubt))}
-    else:
-        facts |= {"proven": True, "why": one_line(finding.why)}
-    said = "proven" if facts["proven"] else "NOT proven"
-    call.output.give(facts, f"{facts['role']} {facts['about']}, {facts['code']}, {said}: {facts['why']}")
+    """Check the evidence with this ID, and show what it proves."""
+    facts, content = _fetch(call, id_)
+    assessment = assess(content)
+    outcome, reason = "proven" if assessment.is_proven else "NOT proven", one_line(assessment.reason)
+    call.output.give(
+        {**facts, "proven": assessment.is_proven, "why": reason},
+        f"{facts['role']} {facts['about']}, {facts['code']}, {outcome}: {reason}",
+    )
 
 
 @evidence.command("export")
 @common
 @click.argument("id_", metavar="ID")
-@click.option("--out", type=click.Path(path_type=Path), required=True, help="Where to write the file.")
+@click.option("--out", type=click.Path(path_type=Path), required=True, help="File to write the evidence to.")
 def evidence_export(call: Call, *, id_: str, out: Path) -> None:
-    """Write one piece of evidence to a file that anybody can check alone.
+    """Write the evidence with this ID to a file that anyone can verify.
 
-    It holds the request, the wallet's public data and the roster: whoever reads it learns every address.
+    The file contains the request, the roster and the wallet's public data, so it reveals all of the wallet's addresses.
     """
-    reply = process_of(call.locate()).evidence_file(_id(id_))
-    write_public(out, reply.file.encode(), replace=False)
-    facts = {key: value for key, value in asdict(reply).items() if key != "file"}
-    call.output.talk("whoever reads it learns every address of the wallet")
+    facts, content = _fetch(call, id_)
+    write_public(out, content, replace=False)
+    call.output.talk("this file reveals every address of the wallet to its readers", Level.WARNING)
     call.output.give({**facts, "file": str(out)}, str(out))
 
 
@@ -77,35 +72,23 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
     "--roster",
     "roster_file",
     type=click.Path(path_type=Path),
-    help="The roster that you know, to be compared with the one in the evidence.",
+    help="Trusted roster file to compare with the roster in the evidence.",
 )
 def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None:
-    """Check evidence alone, offline: exit code 0 when it holds, 7 when it proves nothing.
+    """Verify an evidence file, without a network or a data directory.
 
-    It holds against whoever has the named keys in the roster inside: compare that roster's twelve words with any
-    other party, or give the roster that you know with --roster.
+    The evidence names the culprit by a key in the roster that it contains. Compare that roster's fingerprint with
+    another member, or give a trusted roster with --roster.
+
+    The exit code is 0 if the evidence is valid, and 7 if it proves nothing.
     """
-    try:
-        data = read_brought(file, max_bytes=MAX_FILE_BYTES)
-    except StateError as error:
-        raise UsageError(str(error)) from None
-    proof = _read(data, str(file))
-    if roster_file is not None and encode(read_roster(roster_file)) != proof.wallet.roster:
-        raise AuthenticationError(
-            f"{file}: the roster inside is not that of {roster_file}: it proves nothing"
+    proof, finding = verify_evidence_file(file, roster_file)
+    fingerprint, reason = match_words("roster", proof.wallet.roster), one_line(finding.why)
+    if roster_file is None:
+        call.output.talk(
+            "The evidence is valid for the roster with this fingerprint. Compare it with another member:"
         )
-    try:
-        finding = prove(proof)
-    except NotProven as doubt:
-        raise AuthenticationError(f"{file}: not proven: {doubt}") from None
-    _give(call, proof, finding, compared=roster_file is not None)
-
-
-def _give(call: Call, proof: Evidence, finding: Finding, *, compared: bool) -> None:
-    words = match_words("roster", proof.wallet.roster)
-    if not compared:
-        call.output.talk("it holds under the roster with these words; compare them with any other party:")
-        call.output.talk(words_table(words))
+        call.output.talk(words_table(fingerprint))
     call.output.give(
         {
             "holds": True,
@@ -113,23 +96,20 @@ def _give(call: Call, proof: Evidence, finding: Finding, *, compared: bool) -> N
             "culprit": finding.name,
             "role": finding.role,
             "identity": finding.culprit.hex(),
-            "why": one_line(finding.why),
-            "roster_compared": compared,
-            "roster_words": list(words),
+            "why": reason,
+            "roster_compared": roster_file is not None,
+            "roster_words": list(fingerprint),
         },
-        f"proven: {finding.role} {finding.name}, {proof.kind}: {one_line(finding.why)}",
+        f"proven: {finding.role} {finding.name}, {proof.kind}: {reason}",
     )
 
 
-def _read(data: bytes, name: str) -> Evidence:
-    try:
-        return read_evidence(data)
-    except EvidenceError as error:
-        raise UsageError(f"{name}: {error}") from None
-
-
-def _id(text: str) -> str:
-    wanted = text.lower()
-    if not wanted or any(char not in "0123456789abcdef" for char in wanted):
-        raise UsageError(f"{one_line(text)}: an id is hex, from `assent evidence list`")
-    return wanted
+def _fetch(call: Call, typed_id: str) -> tuple[dict[str, object], bytes]:
+    """Return the JSON fields and the file content of one piece of evidence from the running process."""
+    process, prefix = process_of(call.locate()), typed_id.lower()
+    if not prefix or set(prefix) - set("0123456789abcdef"):
+        raise UsageError(
+            f"{typed_id}: an id must be hex; `assent evidence list` lists the ids", code="invalid-id"
+        )
+    reply = process.evidence_file(prefix)
+    return {key: value for key, value in asdict(reply).items() if key != "file"}, reply.file.encode()

@@ -1,53 +1,51 @@
-"""`assent intent`: the device that is about to ask signs what it will ask; a profile may demand it."""
+"""`assent intent`: sign a payment's details in advance, for policies that require it."""
 
 from __future__ import annotations
 
-import base64
-import os
-import textwrap
 import time
 from pathlib import Path
 
 import click
 
-from assent._client.records import book_of, wallet_of
+from assent._client.intents import VerifiedIntent, make_intent, verify_intent_file, write_intent_file
 from assent._client.values import amount_sats, coin_of, duration_s, payee_of
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from cluster.errors import StateError, UsageError
-from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
-from cluster.messages.kinds import SignedMessage
-from cluster.process.party import Party, opened
-from cluster.requests.intents import SignedIntent, read_intent, sign_intent
-from cluster.settings.brought import read_brought
-from cluster.storage.files import write_public
+from assent.cli.psbt_files import need_free
+from cluster.errors import UsageError
 from policy.judging.granting import until
 from policy.profile.wording import sats
-from taproot import Network, OutPoint, payee_text
+from taproot import OutPoint, payee_text
 
-__all__ = ["intent", "read_intent_file"]
-
-_HEAD = "assent-intent 1"
-MAX_FILE_BYTES = 64 * 1024
+__all__ = ["intent"]
 
 
 @click.group()
 def intent() -> None:
-    """Sign what is about to be asked; a spend that a profile holds to it must match it exactly, once."""
+    """Sign a payment's details before requesting it (client).
+
+    If a policy requires an intent, the payment must match it exactly. Each intent is valid for one payment.
+    """
 
 
 @intent.command("make")
 @common
 @passphrase_options
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 @click.option(
-    "--to", "payees", multiple=True, metavar="ADDRESS", help="Whom it pays; again for each payment."
+    "--to", "payees", multiple=True, metavar="ADDRESS", help="Address to pay (repeat for each payment)."
 )
-@click.option("--amount", "amounts", multiple=True, metavar="AMOUNT", help="How much, for each --to in turn.")
-@click.option("--max-fee", required=True, metavar="AMOUNT", help="The most that the fee may be.")
-@click.option("--coin", required=True, metavar="TXID:INDEX", help="A coin that the spend will use.")
-@click.option("--expires", default="2h", show_default=True, help="How long it is good for.")
-@click.option("--out", required=True, type=click.Path(path_type=Path), help="The file to write.")
+@click.option(
+    "--amount",
+    "amounts",
+    multiple=True,
+    metavar="AMOUNT",
+    help="Amount with its unit, one for each --to, in order.",
+)
+@click.option("--max-fee", required=True, metavar="AMOUNT", help="Highest acceptable fee, such as 2_000sat.")
+@click.option("--coin", required=True, metavar="TXID:INDEX", help="A UTXO that the transaction must spend.")
+@click.option("--expires", default="2h", show_default=True, help="Time until the intent expires.")
+@click.option("--out", required=True, type=click.Path(path_type=Path), help="File to write the intent to.")
 def intent_make(
     call: Call,
     *,
@@ -59,88 +57,43 @@ def intent_make(
     expires: str,
     out: Path,
 ) -> None:
-    """Sign an intent and write it to a file, for `assent sign --intent`."""
+    """Sign an intent and write it to a file, for use with `assent sign --intent`."""
     if len(payees) != len(amounts):
-        raise UsageError("--to and --amount go together: give one of each for every payment")
+        raise UsageError(
+            f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment"
+        )
     life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin")
-    network = call.locate("client").network
-    payments = tuple(
+    network, max_fee_sats = call.locate("client").network, amount_sats(max_fee, "--max-fee")
+    payments = [
         (payee_of(payee, network, "--to"), amount_sats(amount, "--amount"))
         for payee, amount in zip(payees, amounts, strict=True)
-    )
-    if out.exists():
-        raise UsageError(f"{out}: this exists already, and is not overwritten; name another with --out")
+    ]
+    need_free(out)
     with as_client(call) as client:
-        found = wallet_of(client.book, wallet)
-        roster = client.party.need_roster()
-        now_ms = time.time_ns() // 1_000_000
-        try:
-            signed = sign_intent(
-                MessageSigner(client.keys.identity(), roster.cluster_id, os.urandom(16)),
-                found.charter.wallet_id,
-                outpoint,
-                payments,
-                max_fee_sats=amount_sats(max_fee, "--max-fee"),
-                made_at_ms=now_ms,
-                expires_at_ms=now_ms + life_s * 1000,
-                nonce=os.urandom(32),
-            )
-        except ValueError as wrong:
-            raise UsageError(f"--to: {wrong}; make it in parts") from None
-        made = read_intent(signed, roster.cluster_id)
-        facts, text = _facts(made, client.party), _text(made, client.party)
-    write_public(out, _written(signed), replace=False)
-    call.output.talk(text)
-    call.output.give({**facts, "file": str(out)}, str(out))
+        signed = make_intent(client, wallet, outpoint, payments, max_fee_sats=max_fee_sats, life_s=life_s)
+    write_intent_file(out, signed.message)
+    call.output.talk(_text(signed))
+    call.output.give({**_facts(signed), "file": str(out)}, str(out))
 
 
 @intent.command("show")
 @common
 @click.argument("file", type=click.Path(path_type=Path))
 def intent_show(call: Call, *, file: Path) -> None:
-    """Show what the intent in FILE says, once its signature is checked."""
-    with opened(call.locate("client"), "client") as party:
-        made = _read(file, party)
-        call.output.give(_facts(made, party), _text(made, party))
+    """Verify the signature of the intent in FILE, and show its content."""
+    verified = verify_intent_file(call.locate("client"), file)
+    call.output.give(_facts(verified), call.output.amounts(_text(verified)))
 
 
-def read_intent_file(file: Path) -> SignedMessage:
-    """The signed letter in an intent's file; UsageError for any other file."""
-    try:
-        head, *rest = read_brought(file, max_bytes=MAX_FILE_BYTES).decode("ascii").splitlines()
-        if head.strip() != _HEAD:
-            raise ValueError
-        return decode(base64.b64decode("".join("".join(rest).split()), validate=True), SignedMessage)
-    except StateError as error:
-        raise UsageError(str(error)) from None
-    except ValueError:
-        raise UsageError(f"{file}: this is no intent's file") from None
-
-
-def _written(signed: SignedMessage) -> bytes:
-    lines = textwrap.wrap(base64.b64encode(encode(signed)).decode("ascii"), 76)
-    return "\n".join([_HEAD, *lines, ""]).encode("ascii")
-
-
-def _read(file: Path, party: Party) -> SignedIntent:
-    try:
-        made = read_intent(read_intent_file(file), party.need_roster().cluster_id)
-    except BadMessage as bad:
-        raise UsageError(f"{file}: {bad}") from None
-    if party.need_roster().client(made.device) is None:
-        raise UsageError(f"{file}: it is signed by nobody of the roster's clients")
-    return made
-
-
-def _facts(made: SignedIntent, party: Party) -> dict[str, object]:
-    network, body = Network(party.config.network), made.body
+def _facts(verified: VerifiedIntent) -> dict[str, object]:
+    body = verified.intent.body
     return {
-        "id": made.id.hex(),
-        "device": party.need_roster().name_of(made.device),
-        "wallet": _wallet_name(made, party),
+        "id": verified.intent.id.hex(),
+        "device": verified.client,
+        "wallet": verified.wallet,
         "payments": [
             {
-                "to": payee_text(payment.script, network),
+                "to": payee_text(payment.script, verified.network),
                 "script": payment.script.hex(),
                 "amount_sats": payment.amount_sats,
             }
@@ -149,25 +102,20 @@ def _facts(made: SignedIntent, party: Party) -> dict[str, object]:
         "max_fee_sats": body.max_fee_sats,
         "coin": str(OutPoint(body.outpoint.txid, body.outpoint.vout)),
         "made_at_ms": body.made_at_ms,
-        "expires_at_ms": made.expires_at_ms,
+        "expires_at_ms": verified.intent.expires_at_ms,
     }
 
 
-def _wallet_name(made: SignedIntent, party: Party) -> str | None:
-    wallets = book_of(party).wallets.values()
-    return next((one.charter.name for one in wallets if one.charter.wallet_id == made.wallet_id), None)
-
-
-def _text(made: SignedIntent, party: Party) -> str:
-    network, body = Network(party.config.network), made.body
-    wallet = _wallet_name(made, party) or f"unknown ({made.wallet_id.hex()[:16]})"
-    rows = [f"intent {made.id.hex()[:16]} of {party.need_roster().name_of(made.device)}, wallet {wallet}"]
+def _text(verified: VerifiedIntent) -> str:
+    signed, body = verified.intent, verified.intent.body
+    wallet = verified.wallet or f"unknown ({signed.wallet_id.hex()[:16]})"
+    rows = [f"intent {signed.id.hex()[:16]} of {verified.client}, wallet {wallet}"]
     rows += [
-        f"  pay {sats(payment.amount_sats)} to {payee_text(payment.script, network) or payment.script.hex()}"
+        f"  pay {sats(payment.amount_sats)} to {payee_text(payment.script, verified.network) or payment.script.hex()}"
         for payment in body.payments
     ] or ["  pay nobody"]
     rows.append(f"  fee at most {sats(body.max_fee_sats)}")
     rows.append(f"  with the coin {OutPoint(body.outpoint.txid, body.outpoint.vout)}")
-    over = " (over)" if made.expires_at_ms <= time.time_ns() // 1_000_000 else ""
-    rows.append(f"  good until {until(made.expires_at_ms)}{over}")
+    expired = " (over)" if signed.expires_at_ms <= time.time_ns() // 1_000_000 else ""
+    rows.append(f"  good until {until(signed.expires_at_ms)}{expired}")
     return "\n".join(rows)

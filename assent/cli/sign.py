@@ -10,6 +10,7 @@ import click
 from msgspec.structs import replace
 
 from assent._client.derivations import placed
+from assent._client.intents import read_intent_file
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.signing import SigningResult, obtain_signature
@@ -17,7 +18,6 @@ from assent._client.values import duration_s
 from assent._client.verdicts import Verdicts, send_used
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.intent import read_intent_file
 from assent.cli.output import foreign
 from assent.cli.psbt_files import PsbtFile, need_free
 from cluster.devices.asked import same_request

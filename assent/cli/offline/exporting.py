@@ -1,4 +1,4 @@
-"""`assent offline export`: make the bundle for a device without network."""
+"""`assent offline export`: create the bundle for an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -6,86 +6,88 @@ import time
 
 import click
 
+from assent._client.bundles import ExportedBundle, export_bundle
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline import drill as drills
-from assent.cli.offline import pairing_relay as table
-from assent.cli.offline.relay import post
+from assent.cli.offline import pairing_relay
+from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
 from assent.cli.owner import hex_prefix
-from cluster.errors import Misbehaviour, UsageError
-from cluster.messages.kinds import NO_ID
-from cluster.messages.offline import BundleAsk, BundleTold, Outcome
-from cluster.offline.envelope import There, wrap
-from cluster.offline.round_trip import refusing
-from cluster.offline.told import names, trouble
-from cluster.requests.bundles import read_bundle
+from cluster.errors import UsageError
 from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
-from cluster.roster.roster import Roster
 
 
-@click.command(short_help="Make the bundle for an offline device (online).")
+@click.command(short_help="Create a bundle for an air-gapped signer (online device).")
 @common
 @passphrase_options
 @click.argument("request", metavar="[ID]", default="")
 @click.option(
-    "--to", default="", metavar="NAME", help="The offline device (only needed if that is not clear)."
+    "--to",
+    default="",
+    metavar="NAME",
+    help="Name of the air-gapped signer (needed only if there are several).",
 )
 @click.option(
-    "--with", "others", multiple=True, metavar="NAME", help="A further offline device that signs it too."
+    "--with",
+    "others",
+    multiple=True,
+    metavar="NAME",
+    help="Another air-gapped signer that will sign too (repeatable).",
 )
-@click.option("--drill", is_flag=True, help="Let the device show that its shares sign; import checks that.")
+@click.option(
+    "--drill",
+    is_flag=True,
+    help="Add a challenge to test the signer's key shares; `import` checks the answer.",
+)
 @giving_options
 def export(
     call: Call, *, request: str, to: str, others: tuple[str, ...], drill: bool, giving: Giving
 ) -> None:
-    """Make the bundle with which an offline device signs the request ID (at least 8 hex digits of it).
+    """Create the bundle with which an air-gapped signer signs a request.
 
-    Without ID it holds all else that waits for the device: joining, the steps of a key, changes of policies.
+    ID is at least the first 8 hex digits of the request's id. Without ID, the bundle has everything else that is
+    pending for the signer: pairing, key generation steps and policy changes.
+
+    \b
+    Examples:
+      assent offline export 3fa85f64 --out /media/usb
+      assent offline export 3fa85f64 --qr
     """
     prefix = hex_prefix(request, "assent offline export") if request else ""
     if others and not (to and prefix):
-        raise UsageError("--with needs the ID of a request, and --to")
-    if table.is_open(call.locate()):
-        table.export(call, giving)
+        raise UsageError("--with needs both a request ID and --to")
+    if pairing_relay.is_open(call.locate()):
+        pairing_relay.export(call, giving)
         return
-    with post(call) as line:
-        nodes = tuple(_node(name, line.roster) for name in (to, *others) if name)
-        asked = BundleAsk(nodes, prefix, drills.challenge(line.datadir) if drill else None)
-        told = line.ask(asked)
-    give_bundle(call, giving, asked, told, line.roster)
+    with open_relay(call) as relay:
+        bundle = export_bundle(relay, [name for name in (to, *others) if name], prefix, drill=drill)
+    give_bundle(call, giving, bundle)
 
 
-def _node(name: str, roster: Roster) -> bytes:
-    found = {node.name: node.identity for node in roster.nodes}
-    if name not in found:
-        raise UsageError(f"no node is called {name[:40]}; the nodes: {', '.join(found)}")
-    return found[name]
-
-
-def give_bundle(call: Call, giving: Giving, asked: BundleAsk, told: BundleTold, roster: Roster) -> None:
-    """Say what a bundle is, and hand it over; or why there is none."""
-    if told.outcome is Outcome.FINAL:
-        raise UsageError("the online nodes have just signed it: no trip is needed")
-    if told.bundle is None:
-        raise trouble(told, roster, is_import=False)
-    with refusing():
-        header, bundle, _ = read_bundle(told.bundle, roster, next(iter(asked.nodes), None))
-    if not header.request_id.hex().startswith(asked.request or NO_ID.hex()) or bundle.drill != asked.drill:
-        raise Misbehaviour("the coordinator gave another bundle than was asked for")
-    name, talk = roster.name_of(header.addressee), call.output.talk
-    facts: dict[str, object] = {"state": "exported", "for": name, "good_until_ms": header.expires_at_ms}
-    if asked.request:
-        words, number = request_words(header.request_id), request_number(header.request_id)
-        until = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(header.expires_at_ms // 1000))
-        talk(f"request {header.request_id.hex()[:16]}, for {name}")
-        talk(f"  take along: the match words “{words}”, the number {number}, and the payee's own address")
-        talk(f"  import the answer by {until}; until then let no online node that approved restart or sleep")
-        facts |= {"request_id": header.request_id.hex(), "match_words": words, "number": number}
+def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
+    """Print what a bundle is for and what to do with it, and output it in the requested forms."""
+    signer, request_id, talk = bundle.signer, bundle.request_id, call.output.talk
+    facts: dict[str, object] = {"state": "exported", "for": signer, "good_until_ms": bundle.expires_at_ms}
+    if request_id is not None:
+        words, number = request_words(request_id), request_number(request_id)
+        until = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(bundle.expires_at_ms // 1000))
+        talk(f"request {request_id.hex()[:16]}, for {signer}")
+        talk(
+            f"  take along the match words “{words}”, the number {number}, and the address as the payee sent it"
+        )
+        talk(
+            f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"
+        )
+        facts |= {"request_id": request_id.hex(), "match_words": words, "number": number}
     else:
-        talk(f"for {name}; a new key waits for: {names(told, roster)}" if told.nodes else f"for {name}")
-        for one in told.open:
-            talk(f"  it holds no payment; for an open request: assent offline export {one.hex()[:16]}")
-    talk(f"At {name}: assent offline sign")
-    file = "-".join(filter(None, ("to", name, asked.request[:8]))) + ".bundle"
-    call.output.give(facts | give(call, giving, wrap(There(told.bundle)), file), "")
+        waiting = (
+            f"; key generation is waiting for {bundle.keygen_waits_for}" if bundle.keygen_waits_for else ""
+        )
+        talk(f"bundle for {signer}{waiting}")
+        for open_id in bundle.open_requests:
+            talk(
+                f"  it includes no payment; to export an open request, run: assent offline export {open_id.hex()[:16]}"
+            )
+    talk(f"Next, take the bundle to {signer} and run: assent offline sign")
+    suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
+    call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")

@@ -7,7 +7,9 @@ from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.world import World
 
-from assent.cli.psbt import _inspected, _lines, _quorum
+from assent._client.cosigners import _quorum
+from assent._client.psbt_inspection import inspect_with_wallets
+from assent.cli.psbt import _lines
 from assent.cli.wallet_list import _row
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
@@ -39,7 +41,7 @@ def test_a_list_says_of_each_how_many_sign_and_by_what(wallet: Wallet) -> None:
 
 
 def seen(psbt: bytes, *known: Wallet) -> PsbtFacts:
-    return _inspected(psbt, Network.REGTEST, known)
+    return inspect_with_wallets(psbt, Network.REGTEST, known)
 
 
 @pytest.mark.slow
@@ -64,8 +66,8 @@ def test_what_it_pays_is_said_as_elsewhere(wallet: Wallet) -> None:
 def test_who_cannot_sign_together_is_told_who_can(wallet: Wallet) -> None:
     names = ("home", "phone", "core", "heir")
     route = wallet.routes[""]
-    assert _quorum(wallet, route, names, "core, home") == {0, 2}
+    assert _quorum(wallet, route, names, ["core", "home"]) == {0, 2}
     with pytest.raises(UsageError, match="who can: home, phone; home, core; phone, core"):
-        _quorum(wallet, route, names, "home,heir")
+        _quorum(wallet, route, names, ["home", "heir"])
     with pytest.raises(UsageError, match="bob is no participant"):
-        _quorum(wallet, route, names, "home,bob")
+        _quorum(wallet, route, names, ["home", "bob"])

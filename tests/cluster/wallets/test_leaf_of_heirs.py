@@ -11,7 +11,7 @@ from btclib_wallet.psbt import Psbt
 from worlds.outside import Outsiderly
 from worlds.world import World
 
-from assent.cli.psbt import _finished, _spend
+from assent._client.cosigners import _finish_from_psbt, _spend
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError, NoQuorum, UsageError
 from cluster.requests.bad_request import BadRequest
@@ -72,7 +72,7 @@ def signed(wallet: Wallet, psbt: bytes, leaf: str, *heirs: str) -> bytes:
 def imported(wallet: Wallet, psbt: bytes, leaf: str) -> FinalTransaction:
     """As `assent psbt import --leaf` does it."""
     route = wallet.routes[leaf]
-    return _finished(wallet, NOBODY, route, _spend(strip(psbt), wallet, route), psbt)
+    return _finish_from_psbt(wallet, NOBODY, route, _spend(strip(psbt), wallet, route), psbt)
 
 
 def spend_of(wallet: Wallet, out: OutPoint, amount_sats: int, previous_tx: bytes | None = None) -> bytes:

@@ -1,0 +1,232 @@
+"""Exchange PSBTs with external co-signers, which add their nonces first and sign last.
+
+Every function raises PsbtRefused for a PSBT that is malformed or does not spend the wallet's coins.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from assent._client.backups import export_backup
+from assent._client.derivations import placed
+from assent._client.records import book_of, wallet_of
+from assent._client.session import ClientSession
+from assent._client.signing_events import CoordinatorNotNotified
+from assent.events import Progress
+from cluster.devices.asked import Asked
+from cluster.devices.client_views import SigningView
+from cluster.errors import NoQuorum, PeerError, Refused, UsageError
+from cluster.messages.kinds import Cosigned
+from cluster.process.config import read_config
+from cluster.process.device_connection import now
+from cluster.process.party import opened
+from cluster.records.journal import FinalRecord
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
+from cluster.requests.subject import Signed, ended
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import read_backup
+from cluster.wallets.charter_summary import participant_names
+from cluster.wallets.routes import Route
+from cluster.wallets.scheme import Blame
+from cluster.wallets.wallet import Wallet
+from taproot import FinalTransaction, Spend, finish, read_spend, signing_tasks, strip
+
+__all__ = ["ExportedPsbt", "ImportedPsbt", "export_psbt", "import_on_client", "import_on_node"]
+
+_NOTIFY_TIMEOUT_S = 10
+
+
+@dataclass(frozen=True, slots=True)
+class ExportedPsbt:
+    """A PSBT that is ready for an external co-signer, with the names of its wallet and of the signing quorum."""
+
+    psbt: bytes
+    wallet: str
+    signers: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ImportedPsbt:
+    """A finished and verified transaction, with the name of its wallet."""
+
+    final: FinalTransaction
+    wallet: str
+
+
+def export_psbt(
+    datadir: DataDir, wallet_name: str, psbt: bytes, leaf: str, signers: Sequence[str], progress: Progress
+) -> ExportedPsbt:
+    """Add the fields that an external co-signer needs, and remove stale nonces and signatures.
+
+    `leaf` names a recovery leaf, or is empty. With no `signers`, the first quorum that has an external co-signer signs.
+    """
+    wallet, roster = _load_wallet(datadir, wallet_name)
+    route, names = _route(wallet, leaf), participant_names(wallet.charter, roster)
+    quorum = _quorum(wallet, route, names, signers)
+    unsigned = placed(progress, wallet, strip(psbt))
+    exported = prepared(unsigned, wallet, _spend(unsigned, wallet, route), route, quorum)
+    return ExportedPsbt(exported, wallet.charter.name, tuple(names[index] for index in sorted(quorum)))
+
+
+def import_on_node(
+    datadir: DataDir, wallet_name: str, psbt: bytes, leaf: str, progress: Progress
+) -> ImportedPsbt:
+    """Finish a fully signed PSBT with the wallet of a running node or coordinator. No node is notified."""
+    wallet, roster = _load_wallet(datadir, wallet_name)
+    route = _route(wallet, leaf)
+    spend = _spend(placed(progress, wallet, strip(psbt)), wallet, route)
+    return ImportedPsbt(_finish_from_psbt(wallet, roster, route, spend, psbt), wallet.charter.name)
+
+
+def import_on_client(client: ClientSession, wallet_name: str, psbt: bytes, leaf: str) -> ImportedPsbt:
+    """Finish a fully signed PSBT. If this client requested the nodes' signatures, store the result and notify them."""
+    wallet = wallet_of(client.book, wallet_name).wallet
+    assert wallet is not None  # wallet_of returns only finished wallets
+    route = _route(wallet, leaf)
+    spend = _spend(placed(client.progress, wallet, strip(psbt)), wallet, route)
+    requests = [
+        request
+        for request in client.asked_before(spend)
+        if request.parts
+        and request.subject.spend.unsigned_tx == spend.unsigned_tx
+        and request.subject.route.name == route.name
+    ]
+    if requests:
+        return ImportedPsbt(_finish_request(client, requests, psbt), wallet.charter.name)
+    return ImportedPsbt(
+        _finish_from_psbt(wallet, client.party.need_roster(), route, spend, psbt), wallet.charter.name
+    )
+
+
+def _load_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
+    """Return a wallet and its roster, even if some owner has not confirmed a backup yet."""
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            wallet = wallet_of(book_of(party), name).wallet
+            assert wallet is not None  # wallet_of returns only finished wallets
+            return wallet, party.need_roster()
+    backup, wallet = read_backup(export_backup(datadir, name).content)
+    return wallet, backup.read_roster()
+
+
+def _route(wallet: Wallet, leaf: str) -> Route:
+    route = wallet.routes.get(leaf)
+    if route is None:
+        leaves = ", ".join(name for name in wallet.routes if name) or "none"
+        raise UsageError(f"--leaf: the wallet has no leaf {leaf}; its leaves: {leaves}", code="unknown-leaf")
+    return route
+
+
+def _quorum(wallet: Wallet, route: Route, names: tuple[str, ...], signers: Sequence[str]) -> frozenset[int]:
+    """Return the participant indexes of `signers`, or the default quorum if there are none."""
+    quorums = route.quorums or (frozenset(range(wallet.charter.t)),)
+    if not signers:
+        with_external = [quorum for quorum in quorums if quorum - route.nodes]
+        return (with_external or list(quorums))[0]
+    for signer in signers:
+        if signer not in names:
+            raise UsageError(
+                f"--with: {signer} is not a participant of this wallet ({', '.join(names)})",
+                code="unknown-participant",
+            )
+    chosen = frozenset(names.index(signer) for signer in signers)
+    if not route.admits(chosen):
+        valid = "; ".join(", ".join(names[index] for index in sorted(quorum)) for quorum in quorums)
+        raise UsageError(
+            f"--with: {', '.join(signers)} is not a quorum; choose one of: {valid}", code="invalid-quorum"
+        )
+    return chosen
+
+
+def _spend(psbt: bytes, wallet: Wallet, route: Route) -> Spend:
+    return read_spend(
+        psbt, wallet.public, next_receive=wallet.next_receive, next_change=wallet.next_change, leaf=route.leaf
+    )
+
+
+def _finish_from_psbt(
+    wallet: Wallet, roster: Roster, route: Route, spend: Spend, psbt: bytes
+) -> FinalTransaction:
+    """Aggregate the signatures in the PSBT itself, for a spend that this device did not request from the nodes."""
+    if not route.approvals and not route.group.gives_nonces:
+        tasks = signing_tasks(strip(psbt), spend, wallet.public, route.leaf)
+        signatures = {
+            part.participant: part.psigs for part in script_parts(route, wallet, spend, tasks, psbt)
+        }
+        if len(signatures) < route.least:
+            raise NoQuorum(
+                f"the PSBT has {len(signatures)} of {route.least} signatures that this leaf needs",
+                code="signatures-missing",
+            )
+        chosen = dict(sorted(signatures.items())[: route.least])
+        return finish(strip(psbt), spend, tasks, route.group.aggregate((), chosen, tasks))
+    try:
+        aggregated = joined_in(wallet, spend, route, psbt)
+    except Blame as blame:
+        raise _invalid_signature(wallet, roster, blame) from None
+    if aggregated is None:
+        raise UsageError(
+            "the PSBT lacks the signatures of the nodes or of the co-signer; run `assent sign` on the PSBT with the "
+            "co-signer's nonces, and have the co-signer sign the result",
+            code="signatures-missing",
+        )
+    return finish(strip(psbt), spend, *aggregated)
+
+
+def _invalid_signature(wallet: Wallet, roster: Roster, blame: Blame) -> Refused:
+    names = participant_names(wallet.charter, roster)
+    culprits = ", ".join(names[index] for index in blame.culprits)
+    return Refused(
+        f"cannot finish the transaction: the signature of {culprits} is not valid", code="invalid-signature"
+    )
+
+
+def _finish_request(client: ClientSession, requests: Sequence[Asked], psbt: bytes) -> FinalTransaction:
+    """Finish the newest request that the PSBT completes, store the result, and then notify the coordinator."""
+    failure = Refused(
+        "cannot finish the transaction: the co-signer has not signed it yet", code="signatures-missing"
+    )
+    for request in reversed(requests):
+        try:
+            cosigned = answer_in(request.subject, request.parts, psbt)
+            signed = ended(request.subject, request.parts, cosigned)
+            final = request.subject.finish(signed)
+        except Blame as blame:
+            failure = _invalid_signature(request.subject.wallet, client.party.need_roster(), blame)
+        except BadRequest as error:
+            if error.code != "cosign-parts":
+                failure = Refused(f"cannot finish the transaction: {error}", code="invalid-psbt")
+        else:
+            _store(client, request, signed, final)
+            _notify_coordinator(client, request, cosigned)
+            return final
+    raise failure
+
+
+def _store(client: ClientSession, request: Asked, signed: Signed, final: FinalTransaction) -> None:
+    subject = request.subject
+    record = FinalRecord(
+        now().wall_ms, subject.request_id, signed.signatures, signed.signers, final.tx, *subject.next_indexes
+    )
+    client.party.append_records(record, wallet_id=subject.wallet.wallet_id)
+    client.book.apply(record, subject.wallet.wallet_id)
+    request.apply(record)
+
+
+def _notify_coordinator(client: ClientSession, request: Asked, cosigned: Cosigned) -> None:
+    """Send the co-signer's signatures so that the nodes close the request. The transaction is valid regardless."""
+    request_id = request.subject.request_id
+    try:
+        with client.line() as connection:
+            view = SigningView(request, state="cosigning", parts=request.parts)
+            connection.client.signing[request_id] = view
+            connection.send(connection.client.cosign(request_id, cosigned, now(), os.urandom(32)))
+            is_acknowledged = connection.wait(lambda: view.final is not None, _NOTIFY_TIMEOUT_S)
+    except PeerError:
+        is_acknowledged = False
+    if not is_acknowledged:
+        client.progress(CoordinatorNotNotified())

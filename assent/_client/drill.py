@@ -1,0 +1,89 @@
+"""Run a drill, in which each node proves that its key share signs and that its copy of the wallet matches."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+from assent._client.backups import check_copy, clients_backup, read_backup_file
+from assent._client.records import wallet_of
+from assent._client.session import ClientSession
+from assent.events import Event
+from cluster.errors import PeerError, Refused
+from cluster.process.device_connection import now
+from cluster.requests.drills import copy_digest
+
+__all__ = ["CopyIntact", "DrillResult", "NodeOutcome", "run_drill"]
+
+
+class CopyIntact(Event, frozen=True):
+    """A backup file matches the client's copy of the wallet."""
+
+    file: str
+    wallet: str
+
+    def describe(self) -> str:
+        """Return a notice."""
+        return f"{self.file}: an intact copy of wallet {self.wallet}"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeOutcome:
+    """One node's result: `signs` or a failure code. `clock_off_ms` is nonzero if its clock is too far off to count."""
+
+    node: str
+    outcome: str
+    clock_off_ms: int
+
+    @property
+    def signs(self) -> bool:
+        """True if the node passed the drill."""
+        return self.outcome == "signs"
+
+
+@dataclass(frozen=True, slots=True)
+class DrillResult:
+    """The outcome of a drill for each node of a wallet."""
+
+    wallet: str
+    passed: bool
+    nodes: tuple[NodeOutcome, ...]
+
+
+def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, timeout_s: int) -> DrillResult:
+    """Verify the `backup` file if there is one, then have every node sign a challenge.
+
+    Raises:
+        ConfigError: the backup is damaged or differs.
+        Refused: the coordinator rejected the drill.
+        PeerError: the drill did not end within `timeout_s` seconds.
+    """
+    entry = wallet_of(client.book, wallet_name)
+    wallet = entry.wallet
+    assert wallet is not None  # wallet_of returns only finished wallets
+    if backup is not None:
+        check_copy(backup, read_backup_file(backup)[0], clients_backup(client.party, client.book, entry))
+        client.progress(CopyIntact(str(backup), wallet.charter.name))
+    with client.line() as connection:
+        drill_id, step = connection.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
+        view = connection.client.drills[drill_id]
+        connection.send(step)
+        connection.wait(lambda: view.over or bool(view.rejected), timeout_s)
+        fault, endpoint, wall_ms = connection.client.trouble, connection.where, now().wall_ms
+        clocks = {
+            identity: node.clock_off_ms(wall_ms) for identity, node in connection.client.cluster.nodes.items()
+        }
+    if view.rejected:
+        raise Refused(f"the coordinator rejected the drill ({view.rejected})", code="drill-rejected")
+    if not view.over:
+        raise PeerError(
+            f"{endpoint} did not finish the drill in time{f' ({fault})' if fault else ''}; "
+            "check that the coordinator runs (`assent run`)",
+            code="drill-timeout",
+        )
+    roster, identities = client.party.need_roster(), [member.identity for member in wallet.charter.members]
+    nodes = tuple(
+        NodeOutcome(roster.name_of(node), view.word(node), clocks.get(node, 0)) for node in identities
+    )
+    return DrillResult(wallet.charter.name, view.whole, nodes)

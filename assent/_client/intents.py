@@ -1,0 +1,112 @@
+"""Create and read intents: a client's signed statement of a payment that it is about to request."""
+
+from __future__ import annotations
+
+import base64
+import os
+import textwrap
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from assent._client.records import book_of, wallet_of
+from assent._client.session import ClientSession
+from cluster.errors import StateError, UsageError
+from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
+from cluster.messages.kinds import SignedMessage
+from cluster.process.party import Party, opened
+from cluster.requests.intents import SignedIntent, read_intent, sign_intent
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_public
+from taproot import Network, OutPoint
+
+__all__ = ["VerifiedIntent", "make_intent", "read_intent_file", "verify_intent_file", "write_intent_file"]
+
+_HEADER = "assent-intent 1"
+_MAX_FILE_BYTES = 64 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedIntent:
+    """An intent with a valid signature. `client` names its signer; `wallet` is None if the wallet is unknown here."""
+
+    message: SignedMessage
+    intent: SignedIntent
+    client: str
+    wallet: str | None
+    network: Network
+
+
+def make_intent(
+    client: ClientSession,
+    wallet_name: str,
+    coin: OutPoint,
+    payments: Sequence[tuple[bytes, int]],
+    *,
+    max_fee_sats: int,
+    life_s: int,
+) -> VerifiedIntent:
+    """Sign an intent for `payments` (payee and amount in sat). It must spend `coin`, so it can be used only once."""
+    wallet_id = wallet_of(client.book, wallet_name).charter.wallet_id
+    cluster_id, now_ms = client.party.need_roster().cluster_id, time.time_ns() // 1_000_000
+    try:
+        message = sign_intent(
+            MessageSigner(client.keys.identity(), cluster_id, os.urandom(16)),
+            wallet_id,
+            coin,
+            tuple(payments),
+            max_fee_sats=max_fee_sats,
+            made_at_ms=now_ms,
+            expires_at_ms=now_ms + life_s * 1000,
+            nonce=os.urandom(32),
+        )
+    except ValueError as error:
+        raise UsageError(
+            f"--to: {error}; split the payments over several intents", code="intent-too-large"
+        ) from None
+    return _with_names(client.party, message, read_intent(message, cluster_id))
+
+
+def verify_intent_file(datadir: DataDir, file: Path) -> VerifiedIntent:
+    """Read an intent file on a client. Raise UsageError unless a client of the roster signed it."""
+    with opened(datadir, "client") as party:
+        message, roster = read_intent_file(file), party.need_roster()
+        try:
+            intent = read_intent(message, roster.cluster_id)
+        except BadMessage as error:
+            raise UsageError(f"{file}: {error}", code="invalid-intent") from None
+        if roster.client(intent.device) is None:
+            raise UsageError(
+                f"{file}: the intent's signer is not a client of the roster", code="intent-unknown-signer"
+            )
+        return _with_names(party, message, intent)
+
+
+def read_intent_file(file: Path) -> SignedMessage:
+    """Decode an intent file without verifying its signature. Raise UsageError for any other file."""
+    try:
+        header, *rows = read_brought(file, max_bytes=_MAX_FILE_BYTES).decode("ascii").splitlines()
+        if header.strip() != _HEADER:
+            raise ValueError
+        return decode(base64.b64decode("".join("".join(rows).split()), validate=True), SignedMessage)
+    except StateError as error:
+        raise UsageError(str(error)) from None
+    except ValueError:
+        raise UsageError(
+            f"{file} is not an intent file; create one with `assent intent make`", code="invalid-intent"
+        ) from None
+
+
+def write_intent_file(file: Path, message: SignedMessage) -> None:
+    """Write a signed intent to a new file, as a header line followed by base64."""
+    rows = textwrap.wrap(base64.b64encode(encode(message)).decode("ascii"), 76)
+    write_public(file, "\n".join([_HEADER, *rows, ""]).encode("ascii"), replace=False)
+
+
+def _with_names(party: Party, message: SignedMessage, intent: SignedIntent) -> VerifiedIntent:
+    charters = (entry.charter for entry in book_of(party).wallets.values())
+    wallet = next((charter.name for charter in charters if charter.wallet_id == intent.wallet_id), None)
+    client = party.need_roster().name_of(intent.device)
+    return VerifiedIntent(message, intent, client, wallet, Network(party.config.network))

@@ -1,0 +1,58 @@
+"""Describe a PSBT for display, using what this device knows of its wallets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from assent._client.records import book_of, wallet_of
+from assent._client.session import requests_for
+from cluster.devices.replaced import signed_before
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Earlier, Unusual, odd_fee
+from taproot import Network, PsbtFacts, inspect_psbt
+
+__all__ = ["Inspection", "inspect", "inspect_with_wallets"]
+
+
+@dataclass(frozen=True, slots=True)
+class Inspection:
+    """A PSBT's content, and the warnings about it."""
+
+    facts: PsbtFacts
+    unusual: Unusual
+
+
+def inspect(psbt: bytes, network: Network, datadir: DataDir | None, wallet_name: str) -> Inspection:
+    """Parse a PSBT. Raise PsbtRefused if it is malformed.
+
+    On a client, also identify the wallet's own inputs and change, and the signed transactions that it would replace.
+    """
+    replaces = tuple[Earlier, ...]()
+    if datadir is not None and read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            book = book_of(party)
+            entries = (wallet_of(book, wallet_name),) if wallet_name else book.wallets.values()
+            facts = inspect_with_wallets(
+                psbt, network, [entry.wallet for entry in entries if entry.wallet is not None]
+            )
+            txids = {bytes.fromhex(coin.outpoint[:64])[::-1] for coin in facts.inputs}
+            replaces = signed_before(requests_for(party, book, txids), facts)
+    else:
+        facts = inspect_psbt(psbt, network)
+    fee_warning = "" if facts.fee_sats is None else odd_fee(facts.fee_sats, facts.sent_sats, facts.vsize)
+    return Inspection(facts, Unusual(network, facts.locks, fee_warning, replaces))
+
+
+def inspect_with_wallets(psbt: bytes, network: Network, wallets: Iterable[Wallet]) -> PsbtFacts:
+    """Parse a PSBT with the derivation paths of the first wallet that owns one of its inputs."""
+    facts = inspect_psbt(psbt, network)
+    for wallet in wallets:
+        if not any(coin.path for coin in facts.inputs):
+            facts = inspect_psbt(
+                psbt, network, wallet.public, next_receive=wallet.next_receive, next_change=wallet.next_change
+            )
+    return facts

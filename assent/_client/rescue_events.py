@@ -1,0 +1,110 @@
+"""Progress events of a rescue."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from assent.events import Event, Level
+
+__all__ = [
+    "ApprovalsNeeded",
+    "ChainScanned",
+    "CoinsDeferred",
+    "CoinsLeftOut",
+    "RescueBroadcast",
+    "RescueListening",
+    "RescueNotBroadcast",
+]
+
+_MAX_LISTED = 20
+
+
+class ChainScanned(Event, frozen=True):
+    """The wallet's UTXOs were read from the chain backend."""
+
+    height: int
+
+    def describe(self) -> str:
+        """Return the height of the scan."""
+        return f"  scanned the chain up to block {self.height:_}"
+
+
+class CoinsLeftOut(Event, frozen=True):
+    """Some coins cannot be swept. `reasons` maps each outpoint to the reason."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reasons: dict[str, str]
+
+    def describe(self) -> str:
+        """Return the first 20 coins with their reasons."""
+        rows = [f"  left out: {outpoint} {reason}" for outpoint, reason in self.reasons.items()]
+        rest = [f"  and {len(rows) - _MAX_LISTED} more are left out (--json lists all)"]
+        return "\n".join(rows if len(rows) <= _MAX_LISTED else rows[:_MAX_LISTED] + rest)
+
+
+class CoinsDeferred(Event, frozen=True):
+    """The wallet has more coins than one transaction may sweep."""
+
+    total: int
+    swept: int
+
+    def describe(self) -> str:
+        """Return both counts."""
+        return f"  {self.total} coins: sweeping the {self.swept} largest now; the rest need another rescue"
+
+
+class RescueListening(Event, frozen=True):
+    """This device accepts the nodes' connections in place of a coordinator. `rescuer` is its name in the roster."""
+
+    endpoint: str
+    rescuer: str
+    nodes: tuple[str, ...]
+    approvers: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the commands with which the owners and approvers connect."""
+        option = f"--rescue {self.rescuer}=tcp://THIS-MACHINE:{self.endpoint.rpartition(':')[2]}"
+        rows = [
+            f"listening at {self.endpoint}; the owners of {', '.join(self.nodes)} must each start their node with:",
+            f"  assent node run {option}",
+        ]
+        if self.approvers:
+            rows += [
+                f"if the policy needs approvers, {', '.join(self.approvers)} must review it on their own devices:",
+                f"  assent requests {option}",
+            ]
+        return "\n".join(rows)
+
+
+class ApprovalsNeeded(Event, frozen=True):
+    """The rescue is about to be requested, and each of these nodes will ask its owner."""
+
+    nodes: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return who must approve, and how."""
+        owners = f"the owners of {', '.join(self.nodes)}"
+        return f"{owners} must review it with `assent pending`, then run `assent approve ID`"
+
+
+class RescueBroadcast(Event, frozen=True):
+    """The chain backend accepted the rescue transaction."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+
+    def describe(self) -> str:
+        """Return a notice."""
+        return "signed and broadcast; the funds are safe once `assent history` shows the transaction as confirmed"
+
+
+class RescueNotBroadcast(Event, frozen=True):
+    """The broadcast failed. With `is_uncertain`, the transaction may have reached the network nonetheless."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+    is_uncertain: bool
+
+    def describe(self) -> str:
+        """Return the failure."""
+        outcome = "may not have reached the network" if self.is_uncertain else "was not broadcast"
+        return f"  the transaction {outcome}: {self.reason}"

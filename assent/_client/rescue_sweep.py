@@ -1,0 +1,195 @@
+"""Build a rescue transaction, which sweeps a wallet's coins to an address that its policies list under `rescue`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from assent._client.backups import export_backup
+from assent._client.records import book_of, wallet_of
+from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftOut
+from assent._client.state import Known, synced_wallet
+from assent.events import Progress
+from assent.node import Node
+from cluster.admin.replies import NodeWallet
+from cluster.devices.sweep import (
+    MATURITY,
+    Listed,
+    Scan,
+    cost_sats,
+    own_coins,
+    read_coin,
+    read_scan,
+    scan_command,
+    sweep,
+)
+from cluster.errors import StateError, UsageError
+from cluster.messages.states import Stage
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.settings.brought import read_brought
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import Backup, read_backup
+from cluster.wallets.wallet import Wallet
+from policy.profile.wording import sats
+from taproot import Coin, address_to_script
+
+__all__ = ["RescuedWallet", "Sweep", "build_sweep", "list_coins", "wallet_to_rescue"]
+
+_MAX_SCAN_BYTES = 16 * 1024 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class RescuedWallet:
+    """A wallet to rescue, under its name on this device. Only a node knows its policy's `rescue_addresses`."""
+
+    name: str
+    backup: Backup
+    wallet: Wallet
+    rescue_addresses: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Sweep:
+    """An unsigned rescue transaction, and the coins that it does not spend.
+
+    Attributes:
+        swept: the number of its inputs.
+        deferred: the number of spendable coins that need another rescue.
+        left_out: the reason why each other listed coin is not spent, by outpoint.
+        stranded: how many of the coins in `left_out` belong to the wallet.
+    """
+
+    psbt: bytes
+    swept: int
+    deferred: int
+    left_out: Mapping[str, str]
+    stranded: int
+
+
+def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
+    """Load a wallet from a client or a running node. Raise StateError if it cannot hold funds yet."""
+    exported = export_backup(datadir, name)
+    name = exported.name
+    backup, wallet = read_backup(exported.content)
+    if exported.stage not in {Stage.COPIED, Stage.COMPLETE}:
+        raise StateError(
+            f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
+        )
+    addresses: tuple[str, ...] = ()
+    if read_config(datadir).role == "client":
+        with opened(datadir, "client") as party:
+            used = Known.of(wallet_of(book_of(party), name)).used
+    else:
+        summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
+        used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
+    return RescuedWallet(name, backup, wallet.with_acks().having_used(*used), addresses)
+
+
+def list_coins(
+    datadir: DataDir, wallet: Wallet, scan_file: Path | None, typed: Sequence[str], progress: Progress
+) -> Sequence[Listed]:
+    """Return the coins in `scan_file` (output of `scantxoutset`) and `typed`. With neither, ask the chain backend."""
+    scan = (
+        Scan((), None) if scan_file is None else read_scan(read_brought(scan_file, max_bytes=_MAX_SCAN_BYTES))
+    )
+    listed = [*scan.coins, *(read_coin(text, wallet.public.network) for text in typed)]
+    if listed:
+        return listed
+    if scan_file is not None:
+        height = "" if scan.height is None else f" up to block {scan.height}"
+        raise UsageError(
+            f"{scan_file}: Bitcoin Core found no coin of this wallet{height}", code="wallet-empty"
+        )
+    return _coins_on_chain(datadir, wallet, progress)
+
+
+def build_sweep(
+    rescued: RescuedWallet,
+    listed: Sequence[Listed],
+    to: str,
+    rate_kvb: int,
+    max_coins: int,
+    progress: Progress,
+) -> Sweep:
+    """Build a transaction that sends the largest `max_coins` spendable coins to the address `to`.
+
+    An empty `to` selects the policy's only rescue address. Raise UsageError if no listed coin can be spent.
+    """
+    if not listed:
+        raise UsageError("this wallet has no coins to rescue", code="wallet-empty")
+    own, foreign = own_coins(rescued.wallet, listed)
+    left_out = {str(coin.outpoint): "does not belong to this wallet" for coin in foreign}
+    left_out |= _unspendable(own, listed, cost_sats(rescued.wallet, rate_kvb))
+    if left_out:
+        progress(CoinsLeftOut(left_out))
+    spendable = tuple(coin for coin in own if str(coin.outpoint) not in left_out)
+    if not own:
+        raise UsageError("none of these coins belongs to this wallet", code="coins-foreign")
+    if not spendable:
+        raise UsageError("none of these coins can be sent now", code="coins-unspendable")
+    if len(spendable) > max_coins:
+        progress(CoinsDeferred(len(spendable), max_coins))
+    inputs = spendable[:max_coins]
+    psbt = sweep(rescued.wallet, inputs, _destination(rescued, to), rate_kvb)
+    return Sweep(psbt, len(inputs), len(spendable) - len(inputs), left_out, len(own) - len(spendable))
+
+
+def _coins_on_chain(datadir: DataDir, wallet: Wallet, progress: Progress) -> list[Listed]:
+    with synced_wallet(progress, datadir, Known(wallet, wallet.next_indexes)) as synced:
+        if synced.tip is None:
+            raise UsageError(
+                "no chain backend is available to find the coins; give each with --coin, or give --coins FILE with "
+                f"the output of {scan_command(wallet)}",
+                code="coins-needed",
+            )
+        progress(ChainScanned(synced.tip.height))
+        return [
+            Listed(
+                utxo.coin.outpoint,
+                wallet.public.script(utxo.coin.path),
+                utxo.coin.amount_sats,
+                utxo.height + MATURITY if utxo.minted and not utxo.ripe else 0,
+            )
+            for utxo in synced.book.coins()
+        ]
+
+
+def _unspendable(own: Sequence[Coin], listed: Sequence[Listed], input_fee_sats: int) -> dict[str, str]:
+    """Return the reason for each coin that is immature or worth less than its fee, by outpoint."""
+    mature_at, reasons = {coin.outpoint: coin.ripe_at for coin in listed}, {}
+    for coin in own:
+        if height := mature_at[coin.outpoint]:
+            reasons[str(coin.outpoint)] = f"is an immature coinbase output, spendable from block {height}"
+        elif coin.amount_sats <= input_fee_sats:
+            reasons[str(coin.outpoint)] = (
+                f"holds {sats(coin.amount_sats)}, but spending it costs {sats(input_fee_sats)}"
+            )
+    return reasons
+
+
+def _destination(rescued: RescuedWallet, to: str) -> bytes:
+    """Return the output script of `to`, or of the policy's only rescue address if `to` is empty."""
+    addresses, network = rescued.rescue_addresses, rescued.wallet.public.network
+    if not to and len(addresses) > 1:
+        raise UsageError(
+            f"the policy has several rescue addresses; choose one with --to ({', '.join(addresses)})",
+            code="rescue-address-needed",
+        )
+    to = to or next(iter(addresses), "")
+    if not to:
+        raise UsageError(
+            "--to is required: give the address that the nodes' policies list under `rescue`",
+            code="rescue-address-needed",
+        )
+    try:
+        return (
+            bytes.fromhex(to.removeprefix("script:"))
+            if to.startswith("script:")
+            else address_to_script(to, network)
+        )
+    except ValueError:
+        raise UsageError(
+            f"--to {to[:100]}: not a valid {network.value} address", code="invalid-address"
+        ) from None

@@ -1,0 +1,171 @@
+"""Import the cluster's wallets from the coordinators into a client that lacks them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import ClassVar
+
+from assent._client.records import book_of
+from assent._client.session import ClientSession
+from assent.events import Event, Level
+from cluster.devices.taking import Read, called, lacks, taken, unmistakable
+from cluster.devices.wallet_book import full_name
+from cluster.devices.wallet_search import WalletSearch
+from cluster.errors import ConfigError, PeerError, Refused, UsageError
+from cluster.process.device_connection import now
+from cluster.roster.roster import Roster
+from cluster.wallets.backup import BackupError
+from cluster.wallets.charter_summary import participant_names
+from cluster.wallets.wallet import Wallet
+
+__all__ = [
+    "ImportedWallet",
+    "WalletAmbiguous",
+    "WalletImport",
+    "WalletInvalid",
+    "import_wallets",
+    "signers_title",
+]
+
+FIRST_REPLY_S = 10.0
+"""Seconds to wait for the first coordinator."""
+
+FURTHER_REPLIES_S = 5.0
+"""Seconds to wait for the other coordinators, and again for the nodes' reports of used addresses."""
+
+
+class WalletInvalid(Event, frozen=True):
+    """A coordinator sent a wallet that contradicts what this client knows."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the warning."""
+        return f"ignoring an invalid wallet from a coordinator: {self.reason}"
+
+
+class WalletAmbiguous(Event, frozen=True):
+    """A wallet was skipped because another has the same name or id. `full_name` selects it."""
+
+    level: ClassVar[Level] = Level.WARNING
+    title: str
+    full_name: str
+
+    def describe(self) -> str:
+        """Return the command that imports the wallet."""
+        return (
+            f"{self.title} shares its name or id with another wallet; "
+            f"to import it, run `assent wallet take {self.full_name}`"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class ImportedWallet:
+    """A wallet under its name on this client. `next_receive` is None if too few nodes reported used addresses."""
+
+    name: str
+    wallet_id: bytes
+    next_receive: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class WalletImport:
+    """The imported wallets, and the full names of those that this client still lacks."""
+
+    imported: tuple[ImportedWallet, ...]
+    skipped: tuple[str, ...]
+
+
+def import_wallets(
+    client: ClientSession, name: str, confirm: Callable[[Sequence[Wallet]], bool]
+) -> WalletImport:
+    """Import the wallet `name`, or every unambiguous wallet that this client lacks if `name` is empty.
+
+    `confirm` must return True only if the wallets' fingerprints are genuine, since colluding nodes can make up a
+    wallet. The data directory is not locked while it runs.
+    """
+    search, missing = _search(client)
+    chosen = _choose(client, missing, name)
+    client.party.leave()
+    if chosen and not confirm([wallet for _, wallet in chosen]):
+        raise Refused("no wallet was imported; nothing was changed", code="not-confirmed")
+    used = {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen}
+    names = _store(client, chosen, used)
+    return WalletImport(
+        tuple(
+            ImportedWallet(names[wallet_id], wallet_id, None if indexes is None else indexes[0])
+            for wallet_id, indexes in used.items()
+        ),
+        tuple(full_name(wallet.charter) for _, wallet in missing if wallet.wallet_id not in used),
+    )
+
+
+def signers_title(wallet: Wallet, roster: Roster) -> str:
+    """Return a wallet's name, threshold and signers, including external co-signers."""
+    charter = wallet.charter
+    names = participant_names(charter, roster)
+    signers = [names[index] for index in charter.cosigners]
+    return f"wallet {charter.name} ({charter.t} of {len(signers)}: {', '.join(signers)})"
+
+
+def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
+    """Return the search and the wallets that this client lacks. Raise PeerError if no coordinator lists wallets."""
+    with client.line() as connection:
+        search, step = connection.client.look_for_wallets(now(), os.urandom(32))
+        connection.send(step)
+        if not connection.wait(lambda: search.answered, FIRST_REPLY_S):
+            raise PeerError(connection.silence, code="coordinator-unreachable")
+        connection.wait(lambda: search.is_whole, FURTHER_REPLIES_S)
+        if search.behind and not search.listed:
+            raise PeerError(
+                f"{connection.where} runs an older release that cannot send wallets; "
+                "import each from its backup with `assent backup check FILE`",
+                code="coordinator-outdated",
+            )
+        missing = []
+        for backup, wallet in search.found(client.book.by_id):
+            try:
+                if lacks(client.book, backup, wallet):
+                    missing.append((backup, wallet))
+            except BackupError as error:
+                client.progress(WalletInvalid(str(error)))
+        connection.wait(
+            lambda: all(search.used(wallet.charter) is not None for _, wallet in missing), FURTHER_REPLIES_S
+        )
+    return search, missing
+
+
+def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]:
+    if name:
+        chosen = called(name, client.book, missing)
+        if not chosen:
+            available = ", ".join(full_name(wallet.charter) for _, wallet in missing) or "none"
+            raise UsageError(
+                f"the coordinators list no wallet {name} that this client lacks; available: {available}",
+                code="unknown-wallet",
+            )
+        return chosen
+    chosen = unmistakable(client.book, missing)
+    for backup, wallet in missing:
+        if (backup, wallet) not in chosen:
+            title = signers_title(wallet, client.party.need_roster())
+            client.progress(WalletAmbiguous(title, full_name(wallet.charter)))
+    return chosen
+
+
+def _store(
+    client: ClientSession, chosen: list[Read], used: Mapping[bytes, tuple[int, int] | None]
+) -> dict[bytes, str]:
+    """Store the wallets, rereading what other commands wrote meanwhile. Return all wallets' names, by id."""
+    client.party.enter()
+    try:
+        records = taken(
+            chosen, book_of(client.party), now().wall_ms, lambda wallet: used.get(wallet.wallet_id) or (0, 0)
+        )
+    except BackupError as error:
+        raise ConfigError(str(error), code="invalid-backup") from None
+    client.party.append(records)
+    return {entry.charter.wallet_id: name for name, entry in book_of(client.party).wallets.items()}

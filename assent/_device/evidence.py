@@ -1,0 +1,60 @@
+"""Verify evidence that a member broke the protocol. This needs no data directory and no network."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from assent._device.roster import read_roster
+from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
+from cluster.evidence.proof import Evidence, Finding, NotProven, prove
+from cluster.messages.codec import encode
+from cluster.settings.brought import read_brought
+
+__all__ = ["Assessment", "assess", "verify_evidence_file"]
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The result of checking evidence. `reason` says what it proves, or why it proves nothing."""
+
+    is_proven: bool
+    reason: str
+
+
+def assess(content: bytes) -> Assessment:
+    """Check the content of an evidence file. Raise UsageError if it is malformed."""
+    try:
+        return Assessment(True, prove(_parse(content, "the evidence")).why)
+    except NotProven as error:
+        return Assessment(False, str(error))
+
+
+def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence, Finding]:
+    """Return the evidence in a file and what it proves.
+
+    Raises:
+        UsageError: the file is missing or malformed.
+        AuthenticationError: it proves nothing, or its roster differs from the one in `roster_file`.
+    """
+    try:
+        content = read_brought(file, max_bytes=MAX_FILE_BYTES)
+    except StateError as error:
+        raise UsageError(str(error)) from None
+    evidence = _parse(content, str(file))
+    if roster_file is not None and encode(read_roster(roster_file)) != evidence.wallet.roster:
+        raise AuthenticationError(
+            f"{file} proves nothing: its roster differs from {roster_file}", code="evidence-wrong-roster"
+        )
+    try:
+        return evidence, prove(evidence)
+    except NotProven as error:
+        raise AuthenticationError(f"{file}: not proven: {error}", code="evidence-not-proven") from None
+
+
+def _parse(content: bytes, source: str) -> Evidence:
+    try:
+        return read_evidence(content)
+    except EvidenceError as error:
+        raise UsageError(f"{source}: {error}", code="invalid-evidence") from None
