@@ -9,11 +9,10 @@ from collections.abc import Mapping, Sequence
 import click
 from msgspec.structs import replace
 
-from assent._client.approver import LOOK_S
 from assent._client.values import duration_s
 from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.people import as_person
+from assent.cli.people import LOOK_S, as_person
 from cluster.admin.replies import FreezeSaid, FrozenEverywhere, Hold, NodeWallet, Receipt
 from cluster.devices.person_freezes import FreezeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting

@@ -8,9 +8,9 @@ import time
 import click
 
 from assent._client.values import amount_sats, payee_of, until_ms
-from assent._client.wallet_list import list_wallets
 from assent.cli.asking import ask, ask_node, hex_prefix, runs
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.wallet_list import wallets_of
 from cluster.admin.facts import grant_facts
 from cluster.admin.proofs import proof_of
 from cluster.admin.replies import GrantShown
@@ -121,7 +121,7 @@ def _give(call: Call, datadir: DataDir, body: GrantBody) -> GrantShown:
 def _wallets(datadir: DataDir) -> dict[str, bytes]:
     """The wallets known here, by name."""
     if runs(datadir):
-        return {one.name: bytes.fromhex(one.wallet_id) for one in list_wallets(datadir)}
+        return {one.name: bytes.fromhex(one.wallet_id) for one in wallets_of(datadir)}
     with opened(datadir, "node") as party:
         return {charter.name: charter.wallet_id for charter in _charters(party).values()}
 

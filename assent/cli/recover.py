@@ -13,7 +13,6 @@ from pathlib import Path
 import click
 
 from assent._client.backup_swaps import records_of_swaps, swaps_of_file
-from assent._client.backups import birthdays, read_backup_file
 from assent._device.anchors import (
     anchor_advice,
     anchor_beside,
@@ -27,6 +26,7 @@ from assent._device.recover.companions import recover_beside
 from assent._device.recover.coordinator import compare_roster, recover_coordinator
 from assent._device.recover.device import Device, recover_device
 from assent._device.recover.from_store import Wish, recover_from_store, store_place
+from assent.cli.backup import birthdays, read_backup_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.seed_phrase import read_words
 from cluster.errors import ConfigError, UsageError
@@ -197,7 +197,7 @@ def _recover_from_backups(
     records += [note(used, wallet.wallet_id) for wallet in wallets]
     records += birthdays(backups, [wallet for _, wallet in read], used.at_ms)
     for path, (_, wallet) in zip(backups, read, strict=True):
-        records += records_of_swaps(swaps_of_file(call.output.report, path), wallet, used.at_ms)
+        records += records_of_swaps(swaps_of_file(call, path), wallet, used.at_ms)
     passphrase = call.passphrase.read("New passphrase", confirm=True)
     beside = recover_beside(
         call,

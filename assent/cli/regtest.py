@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.addresses import client_address
+from assent.cli.addresses import client_address
 from assent.cli.call import Call, common
 from cluster.errors import ConfigError
 from cluster.process.config import read_config

@@ -9,7 +9,9 @@ from assent.cli.call import Call, common
 from cluster.admin.replies import WalletShown
 from cluster.process.config import read_config
 
-__all__ = ["wallets"]
+__all__ = ["wallets", "wallets_of"]
+
+wallets_of = list_wallets
 
 
 @click.command()

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread
 
-from assent._client.backups import read_backup_file
-from assent._client.keygen import make_wallet
 from assent._client.records import book_of
 from assent._client.session import ClientSession
-from assent._client.wallet_list import list_wallets
 from assent._device.joining.device import Device
 from assent._device.processes import in_background
+from assent.cli.backup import read_backup_file
 from assent.cli.call import Call
+from assent.cli.keygen import make_wallet
+from assent.cli.wallet_list import wallets_of
 from assent.node import Node
 from cluster.admin.pending import (
     WalletProposed,
@@ -138,7 +138,7 @@ def _agreed(device: Device, ours: Ours) -> bool:
 def _stage(device: Device, ours: Ours) -> str:
     """How far the one of these wallets is whose key exists; "" where none does."""
     ids = {charter.wallet_id.hex() for charter in ours.values()}
-    return next((one.stage for one in list_wallets(device.datadir) if one.wallet_id in ids), "")
+    return next((one.stage for one in wallets_of(device.datadir) if one.wallet_id in ids), "")
 
 
 def _wait(until: Callable[[], bool], what: str) -> None:

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backup_swaps import give_client, swaps_of_file
-from assent._client.backups import birthdays, read_backup_file
 from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
 from assent._device.recover.coordinator import compare_roster
 from assent._device.roster import read_roster
+from assent.cli.backup import birthdays, read_backup_file
 from assent.cli.call import Call
 from assent.cli.seed_phrase import read_words
 from cluster.devices.taking import taken
@@ -73,7 +73,7 @@ def recover_device(
     )
     seed.wipe()
     for path, (_, wallet) in zip(device.backups, read, strict=True):
-        give_client(swaps_of_file(call.output.report, path), wallet, place)
+        give_client(swaps_of_file(call, path), wallet, place)
     names = [wallet.charter.name for _, wallet in read]
     call.output.talk(f"{role} {name}: the same keys. " + _advice(role, names))
     facts = {"role": role, "name": name, "network": place.network, "datadir": str(place.path)}

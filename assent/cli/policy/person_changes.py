@@ -10,11 +10,10 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from assent._client.approver import LOOK_S, find_shown
-from assent._client.shown_ids import store_shown
 from assent.cli.call import Call
-from assent.cli.people import as_person
+from assent.cli.people import LOOK_S, as_person, find_shown
 from assent.cli.policy.shown import change_shown, confirm
+from assent.cli.shown_ids import store_shown
 from cluster.admin.pending import (
     ChangeShown,
 )
