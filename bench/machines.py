@@ -15,7 +15,7 @@ from worlds.world import World
 from bench.crypto import Rivals, deal
 from bench.measure import interleaved
 from bench.table import Cell, Table
-from cluster.messages.codec import forget_checked
+from cluster.messages.codec import clear_signature_cache
 from cluster.wallets.wallet import Wallet
 from curve import tweaked_key
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -32,7 +32,7 @@ class TimedWorld(World):
 
     def deliver(self, envelope: Envelope) -> None:
         """Hand over a letter and charge its addressee, who knows nothing of what the others checked."""
-        forget_checked()
+        clear_signature_cache()
         tweaked_key.cache_clear()
         started = time.thread_time()
         super().deliver(envelope)

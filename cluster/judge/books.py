@@ -24,7 +24,7 @@ from taproot import OutPoint
 INTENT_MS = 31 * 86_400_000
 """How long snapshots retain a booking that used an intent. After that, it is found through the intent's outpoint."""
 
-Stands = Callable[[Booking], bool]
+Retains = Callable[[Booking], bool]
 """Returns True if a snapshot must retain the booking."""
 
 
@@ -46,7 +46,7 @@ class Books:
         self._unrequested: dict[bytes, dict[bytes, Booking]] = {}
         self._since_ms: dict[bytes, int] = {}
         self._cached: dict[bytes, _CachedBook] = {}
-        self._retains: dict[bytes, Stands] = {}
+        self._retains: dict[bytes, Retains] = {}
         self._moves: list[SpendsMoved] = []
 
     def add(self, record: SignedRecord, wallet_id: bytes) -> None:
@@ -119,7 +119,7 @@ class Books:
             for wallet_id in self._bookings
         }
 
-        def stands(wallet_id: bytes) -> Stands:
+        def stands(wallet_id: bytes) -> Retains:
             newest = max(self._bookings[wallet_id].values(), key=lambda booking: booking.at_ms)
             return lambda booking: (
                 booking.at_ms >= min(since[wallet_id], newest.at_ms)

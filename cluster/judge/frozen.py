@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeMoved
+from cluster.records.freezes import FreezeDelayed, FreezeMoved, FreezeReceived
 from cluster.records.journal import FrozenRecord, ThawedRecord
 from cluster.records.log import Body
 from cluster.roster.roster import Roster
@@ -54,7 +54,7 @@ class Holds:
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)
             case ThawedRecord():
                 self._own.pop(wallet_id, None)
-            case FreezeHeard():
+            case FreezeReceived():
                 hold = Hold(entry.freeze_id, entry.issuer, entry.heard_ms, entry.until_ms, entry.sure)
                 self._by_others.setdefault(wallet_id, {})[entry.issuer, entry.freeze_id] = hold
                 self._frozen_ms.setdefault(wallet_id, []).append(entry.at_ms)

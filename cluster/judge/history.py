@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from cluster.judge.judgement import NOTHING_SAID
+from cluster.judge.judgement import NO_REPLIES
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.restoring import sense_made_of
 from cluster.machine.step import Now
@@ -38,7 +38,7 @@ __all__ = ["history_of"]
 class _Request:
     """A past request: its message, its arrival time, and why the wallet was frozen then ("" if it was not)."""
 
-    letter: Message
+    message: Message
     at_ms: int
     frozen: str
 
@@ -72,7 +72,7 @@ def history_of(
                     pass
     events: list[Event] = []
     for past in requests:
-        if (request_id := past.letter.header.request_id) in outcomes:
+        if (request_id := past.message.header.request_id) in outcomes:
             # accepted by an earlier release, but now rejected before any policy sees it
             with suppress(BadRequest):
                 events.append(_event(past, wallet, judge, outcomes[request_id], signed=request_id in signed))
@@ -80,11 +80,11 @@ def history_of(
 
 
 def _event(request: _Request, wallet: Wallet, judge: PolicyJudge, outcome: Outcome, *, signed: bool) -> Event:
-    subject = understand(wallet, request.letter)
+    subject = understand(wallet, request.message)
     # Restore the freeze state that the wallet had when the request arrived.
     freeze_state = (
         FrozenRecord(request.at_ms, request.frozen) if request.frozen else ThawedRecord(request.at_ms)
     )
     judge.apply(freeze_state, wallet.wallet_id)
-    facts = judge.facts(subject, NOTHING_SAID, Now(request.at_ms, request.at_ms))
+    facts = judge.facts(subject, NO_REPLIES, Now(request.at_ms, request.at_ms))
     return Event(subject.request_id.hex(), request.at_ms, facts, outcome, signed)

@@ -125,7 +125,7 @@ class Words(Struct, frozen=True):
     waiting_since_ms: int | None = None
 
 
-NOTHING_SAID = Words()
+NO_REPLIES = Words()
 """The value for a spend with no replies and no delay."""
 
 

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from cluster.records.journal import PolicyListsRecord, PolicyRecord
 
-__all__ = ["Earlier", "dated", "listed_in"]
+__all__ = ["ShiftedDates", "pack_dates", "listed_in"]
 
 
-def dated(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tuple[int, ...], bytes]:
+def pack_dates(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tuple[int, ...], bytes]:
     """Return the distinct dates of these scripts, and a two-byte index into those dates for each script in order."""
     date_indexes, indexes = dict[int, int](), bytearray()
     for script in scripts:
@@ -50,7 +50,7 @@ class _PackedDates(Mapping[bytes, int]):
         return len(self._scripts)
 
 
-class Earlier(Mapping[bytes, int]):
+class ShiftedDates(Mapping[bytes, int]):
     """A view of listing dates, each moved earlier by `by_ms`."""
 
     __slots__ = ("_by_ms", "_dates")

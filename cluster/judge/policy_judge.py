@@ -14,8 +14,8 @@ from cluster.judge.books import Books
 from cluster.judge.chain_news import ChainNews, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerReply, Words
-from cluster.judge.listed import Earlier
+from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Words
+from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
 from cluster.judge.swaps import SwapBook
@@ -263,7 +263,7 @@ class PolicyJudge:
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
             return False
-        facts = self.facts(subject, NOTHING_SAID, now)
+        facts = self.facts(subject, NO_REPLIES, now)
         assert facts.book is not None  # `facts` always sets it
         first = judge(profile, facts)
         booking = first.booking or facts.booking(0 if facts.clock is None else facts.clock.now_ms)
@@ -309,7 +309,7 @@ class PolicyJudge:
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
-        return Earlier(listed, ahead_ms) if ahead_ms else listed
+        return ShiftedDates(listed, ahead_ms) if ahead_ms else listed
 
     def _approver_replies(self, replies: Words) -> tuple[PersonSaid, ...]:
         """Return the approvers' replies with their names and roles, omitting anyone who is not in the roster."""

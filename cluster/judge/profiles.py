@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
-from cluster.judge.listed import dated, listed_in
+from cluster.judge.listed import listed_in, pack_dates
 from cluster.messages.kinds import NO_ID
 from cluster.records.journal import PolicyListsRecord, PolicyRecord
 from cluster.records.log import NO_WALLET
@@ -202,7 +202,7 @@ class Profiles:
         scripts = sorted(profile.listed_scripts)
         make: Callable[..., PolicyRecord] = PolicyRecord
         if lists:
-            dates, date_indexes = dated(scripts, since)
+            dates, date_indexes = pack_dates(scripts, since)
             make = partial(PolicyListsRecord, payees=lists, dates=dates, places=date_indexes)
         return make(
             at_ms=at_ms,

@@ -65,7 +65,7 @@ class SwapBook:
             record.terms for _, record in self._find(swaps_mark(wallet_id)) if isinstance(record, SwapRecord)
         )
 
-    def news_in(self, facts: Facts, wallet_id: bytes, at_ms: int, *, is_signed: bool) -> list[Body]:
+    def new_records(self, facts: Facts, wallet_id: bytes, at_ms: int, *, is_signed: bool) -> list[Body]:
         """Return the records about a spend's swaps that are not yet stored."""
         coins = tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in facts.spend.inputs)
         records: list[Body] = []

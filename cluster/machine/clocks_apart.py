@@ -57,8 +57,8 @@ class Apart:
         if not self.own_ms:
             wrong = (f"the clock of {name} is {apart_words(ms)}" for name, ms in self.others.items())
             return "; ".join(wrong) + ": set it there" if self.others else ""
-        whose = "the others: set it" if len(self.by) > 1 else f"that of {self.by[0]}: set the wrong one"
-        return f"this clock is {apart_words(self.own_ms)} {'of ' if self.own_ms > 0 else ''}{whose}"
+        reference = "the others: set it" if len(self.by) > 1 else f"that of {self.by[0]}: set the wrong one"
+        return f"this clock is {apart_words(self.own_ms)} {'of ' if self.own_ms > 0 else ''}{reference}"
 
 
 def apart(ahead_ms: Mapping[str, int]) -> Apart:

@@ -8,7 +8,7 @@ from cluster.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.records.journal import ComplaintRecord
 from cluster.roster.roster import Roster
 
-MAX_WRITTEN = 16
+MAX_STORED = 16
 """The most complaints stored per sender in one run, so that a malicious sender cannot fill the disk."""
 
 MAX_KINDS = 4096
@@ -20,7 +20,7 @@ HARMLESS = frozenset({
 })  # fmt: skip
 """Errors that an honest sender can cause, through network delay or because one side has lost the subject."""
 
-TIMELY = HARMLESS | {"approval-life", "letter-wallet"}
+INCONCLUSIVE = HARMLESS | {"approval-life", "letter-wallet"}
 """Errors that do not prove misbehaviour, because they depend on the time or on the receiver's state."""
 
 
@@ -46,13 +46,13 @@ class Complaints:
         if code in HARMLESS:
             return
         written = sum(1 for who, _ in self.counts if who == about)
-        if known and self.counts[key] == 1 and written <= MAX_WRITTEN:
+        if known and self.counts[key] == 1 and written <= MAX_STORED:
             turn.store(ComplaintRecord(turn.now.wall_ms, about, code, proof))
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
     """Return a rejected message as evidence if it is a signed Order or Final that is invalid in itself."""
-    if code in TIMELY:
+    if code in INCONCLUSIVE:
         return ()
     try:
         opened = open_message(message, signature, sender)

@@ -27,7 +27,7 @@ class Courier:
         """
         self.errand = turn.random()
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
-        self._replies = {one: None for one in coordinators if maker in {None, one}}
+        self._replies = {identity: None for identity in coordinators if maker in {None, identity}}
         for coordinator in self._replies:
             turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
 

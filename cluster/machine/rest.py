@@ -12,7 +12,7 @@ SIGNING = frozenset(
 )
 """The kinds of message in a successful signing session."""
 
-LONGEST_MS = 250
+MAX_IDLE_MS = 250
 """The longest time for which timers are skipped. Some handlers check the time without setting a deadline."""
 
 
@@ -36,5 +36,5 @@ class Rest:
         if now_ms not in self._idle_period:
             dues = [due for due in wake(turn) if due is not None]
             self._due_ms = min(dues, default=None)
-            self._idle_period = range(now_ms, min([now_ms + LONGEST_MS, *dues]))
+            self._idle_period = range(now_ms, min([now_ms + MAX_IDLE_MS, *dues]))
         return self._due_ms

@@ -101,7 +101,7 @@ def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessag
     message = _encoder.encode([header, body])
     cap = KINDS[header.kind].cap
     if len(message) > cap:
-        raise ValueError(f"a {header.kind.name} of {len(message)} bytes is over its cap of {cap}")
+        raise ValueError(f"a {header.kind.name} message of {len(message)} bytes exceeds its limit of {cap}")
     return SignedMessage(message, identity.sign(SIGNATURE_DOMAIN + message))
 
 
@@ -126,7 +126,7 @@ def _verify(public: bytes, message: bytes, signature: bytes) -> bool:
 _verify_cached = lru_cache(maxsize=256)(_verify)
 
 
-def forget_checked() -> None:
+def clear_signature_cache() -> None:
     """Clear the signature cache, for benchmarks in which several parties share one process."""
     _verify_cached.cache_clear()
 
@@ -138,7 +138,9 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
         BadMessage: the size, signature, encoding, version or sender is invalid.
     """
     if len(message) > MAX_LETTER_BYTES:
-        raise BadMessage("letter-oversize", f"{len(message)} bytes")
+        raise BadMessage(
+            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_LETTER_BYTES}"
+        )
     if not verify_signature(sender, message, signature):
         raise BadMessage("letter-signature", "the signature does not match the sender's key")
     opened = _decode(message, signature)
@@ -150,7 +152,9 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
 def header_of(message: bytes) -> Header:
     """Return a message's header without verifying the signature. Raises BadMessage if it cannot be parsed."""
     if len(message) > MAX_LETTER_BYTES:
-        raise BadMessage("letter-oversize", f"{len(message)} bytes")
+        raise BadMessage(
+            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_LETTER_BYTES}"
+        )
     try:
         return _frames.decode(message).header
     except _MALFORMED:
@@ -160,7 +164,10 @@ def header_of(message: bytes) -> Header:
 def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
     """Verify and decode an embedded message of one of `kinds`. The caller must check who sent it."""
     if len(inner.letter) > max(KINDS[kind].cap for kind in kinds):
-        raise BadMessage("letter-oversize", f"an inner {_kind_names(kinds)} of {len(inner.letter)} bytes")
+        raise BadMessage(
+            "letter-oversize",
+            f"an inner {_kind_names(kinds)} message of {len(inner.letter)} bytes exceeds its size limit",
+        )
     opened = _decode(inner.letter, inner.signature)
     if opened.header.kind not in kinds:
         raise BadMessage("letter-kind", f"expected an inner {_kind_names(kinds)}")
@@ -190,14 +197,16 @@ def _decode(message: bytes, signature: bytes) -> Message:
             f"unsupported protocol version {header.version}; this program uses {PROTOCOL_VERSION}",
         )
     if len(message) > KINDS[header.kind].cap:
-        raise BadMessage("letter-oversize", f"a {header.kind.name} of {len(message)} bytes")
+        raise BadMessage(
+            "letter-oversize", f"a {header.kind.name} message of {len(message)} bytes exceeds its size limit"
+        )
     bodies = _body_decoder(header.kind)
     try:
         body = bodies.decode(frame.body)
     except _MALFORMED:
         raise BadMessage("letter-form", f"malformed {header.kind.name} body") from None
     if _encoder.encode([header, body]) != message:
-        raise BadMessage("letter-form", "not in canonical form")
+        raise BadMessage("letter-form", "the message is not canonically encoded")
     return Message(header, body, SignedMessage(message, signature))
 
 

@@ -75,7 +75,9 @@ def _spans(data: bytes) -> Iterator[tuple[int, bytes]]:
     while at + LENGTH_BYTES <= len(data):
         size = int.from_bytes(data[at : at + LENGTH_BYTES], "big")
         if size > MAX_FRAME_BYTES:
-            raise ValueError(f"the frame at byte {at} claims {size} bytes")
+            raise ValueError(
+                f"the frame at byte {at} claims {size} bytes, but the limit is {MAX_FRAME_BYTES}"
+            )
         start, at = at + LENGTH_BYTES, at + LENGTH_BYTES + size
         if at > len(data):
             return

@@ -23,7 +23,7 @@ from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import SIGHASH_ALL, SIGHASH_DEFAULT
 
-SPLIT, WENT_BACK, STANDS_STILL, UNHEARD = (
+SPLIT, WENT_BACK, STANDS_STILL, UNREQUESTED_SPEND = (
     "chain-split",
     "chain-went-back",
     "chain-stands-still",
@@ -84,7 +84,7 @@ class ChainHandler:
         """Note that a backend is configured and its first report is due."""
         self._waits_until_ms = now.monotonic_ms + _STARTUP_WAIT_MS
 
-    def puts_off(self, message: Message, turn: Turn) -> bool:
+    def defers(self, message: Message, turn: Turn) -> bool:
         """Reply Busy and return True if the backend's first report, which a verdict may need, is still due."""
         if self._waits_until_ms is None or turn.now.monotonic_ms >= self._waits_until_ms:
             return False
@@ -99,7 +99,7 @@ class ChainHandler:
     def alarms(self, now_ms: int) -> tuple[str, ...]:
         """Return the codes of the active alarms."""
         lately = any(now_ms - at_ms < _ALARM_LIFE_MS for at_ms in self._unrequested.values())
-        return (*([self.fault] if self.fault else []), *([UNHEARD] if lately else []))
+        return (*([self.fault] if self.fault else []), *([UNREQUESTED_SPEND] if lately else []))
 
     def receive(self, news: ChainNews, turn: Turn) -> None:
         """Process a report from the backend. If it is plausible, use it for judging and count unrequested spends."""
@@ -182,10 +182,10 @@ class ChainHandler:
             f"{sats(spent.leaving_sats)} was spent by a transaction that this node was never asked to sign: "
             f"{spent.txid[::-1].hex()}"
         )
-        turn.notify(Notice(NO_ID, self._wallets[wallet_id].charter.name, text, UNHEARD))
+        turn.notify(Notice(NO_ID, self._wallets[wallet_id].charter.name, text, UNREQUESTED_SPEND))
 
 
-def keep_facts(ticket: Ticket, turn: Turn) -> None:
+def store_chain_facts(ticket: Ticket, turn: Turn) -> None:
     """Store the blockchain data with which a request was judged, unless there is none or it is unchanged."""
     facts = ticket.judgement.chain
     if facts is None or facts == ticket.facts_kept:

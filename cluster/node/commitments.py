@@ -32,7 +32,7 @@ class Commitments:
         """Return True if the session has an external signer, so start-up must replay it however old it is."""
         return any(pubnonce in self._requests for part in session.signers for pubnonce in part.pubnonces)
 
-    def serve_another(self, subject: Subject) -> bool:
+    def reuses_nonces(self, subject: Subject) -> bool:
         """Return True if an external nonce in this request is already bound to another request."""
         mine = subject.request_id
         return any(self._requests.get(pubnonce, mine) != mine for pubnonce in subject.offers.pubnonces)

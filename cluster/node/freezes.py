@@ -19,7 +19,7 @@ from cluster.messages.codec import BadMessage, Message
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeSaid
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Freeze, Thaw
-from cluster.records.freezes import FreezeHeard, FreezeIssued, FreezeMoved
+from cluster.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.records.journal import FrozenRecord, ThawedRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_carried
@@ -149,7 +149,7 @@ class FreezeHandler:
         wallet_id, issuer = inner.header.wallet_id, inner.header.sender
         policy_ms = self._judge.budget_time(turn.now)
         sure = self._judge.clock_vouched
-        entry = FreezeHeard(
+        entry = FreezeReceived(
             turn.now.wall_ms, inner.signed, freeze.freeze_id, issuer, policy_ms, until_ms, sure
         )
         turn.store(entry, wallet_id)

@@ -9,7 +9,9 @@ from cluster.node.owner_commands import GrantEnded, GrantGiven
 from cluster.records.journal import GrantRecord, GrantRevoked
 
 
-def heed_grant(command: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenHandler, turn: Turn) -> None:
+def apply_grant_command(
+    command: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenHandler, turn: Turn
+) -> None:
     """Store a new grant or a revocation, or raise ValueError. The caller must then judge open requests again."""
     now_ms = turn.now.wall_ms
     entry: GrantRecord | GrantRevoked

@@ -20,7 +20,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleTold, Reserve
-from cluster.node.granting import heed_grant
+from cluster.node.granting import apply_grant_command
 from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
     AddressesUsed,
@@ -89,7 +89,7 @@ class Node(Handlers):
                 self.freezes.send(answer, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, GrantGiven | GrantEnded):
-                heed_grant(answer, self._judge.grants, self.keygen, turn)
+                apply_grant_command(answer, self._judge.grants, self.keygen, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, Drafting | AddressesUsed):
                 self._store_setting(answer, turn)
@@ -261,7 +261,7 @@ class Node(Handlers):
         self.heads.tick(turn)
         self.beats.tick(turn)
         if self.heads.moved():
-            self.signing.heed_head(turn)
+            self.signing.on_rollback_status(turn)
         self.drills.tick(turn)
         if self.chain.tick(turn):
             self.signing.verdicts.judge_all(turn)
@@ -296,7 +296,7 @@ class Node(Handlers):
             self._rescues.check(opened)
         else:
             self._holding.heard(opened, turn)
-        self.beats.heard_coordinator(turn)
+        self.beats.note_coordinator_contact(turn)
         self._handle(opened, turn)
 
     def _handle(self, message: Message, turn: Turn) -> None:
@@ -325,7 +325,7 @@ class Node(Handlers):
             self.courier.receive(message, message.body)
         elif (
             kind is not Kind.PROPOSE
-            or self.signing.has_end(message)
-            or not self.chain.puts_off(message, turn)
+            or self.signing.has_early_final(message)
+            or not self.chain.defers(message, turn)
         ):
             self.signing.receive(message, turn)

@@ -21,10 +21,10 @@ from cluster.messages.kinds import (
     SignerPart,
 )
 from cluster.messages.statements import statement_of
-from cluster.node.chain import keep_facts
-from cluster.node.swaps import keep_swaps
+from cluster.node.chain import store_chain_facts
+from cluster.node.swaps import store_swaps
 from cluster.node.ticket import Ticket, TicketTrace
-from cluster.node.tickets import Tickets, gone, tell
+from cluster.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.node.vault import NoncesGone, Vault, nonces_of, reserved_for
 from cluster.node.verdicts import Verdicts
 from cluster.peers.heartbeats import BeatHandler
@@ -81,7 +81,7 @@ class Orders:
         except BadMessage as bad:
             if bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
-            gone(message, bad.code, turn)  # lateness is not misbehaviour, and others wait for a reply
+            reply_gone(message, bad.code, turn)  # lateness is not misbehaviour, and others wait for a reply
             return
         fault = self._nonce_fault(ticket, approvals, message.header.sender, holder, turn)
         stored = self._stored_signatures(ticket, approvals, signers)
@@ -89,14 +89,14 @@ class Orders:
             self._send_psigs(ticket, stored, message.header.sender, turn)
             return
         offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
-        doubted = self._beats.approved((a.verdict_letter for a in approvals), turn, offline)
+        doubted = self._beats.approved((a.verdict_message for a in approvals), turn, offline)
         if doubted:
             # These nonces have appeared in an order, so its coordinator gets fresh ones.
             self._verdicts.drop_nonces(ticket, message.header.sender)
-            gone(message, SIGNER_DOUBTED, turn, doubted)
+            reply_gone(message, SIGNER_DOUBTED, turn, doubted)
             return
         if fault is not None:
-            gone(message, fault, turn)
+            reply_gone(message, fault, turn)
             return
         self._verdicts.judge_again(ticket, turn)
         if not ticket.judgement.approves:
@@ -104,14 +104,14 @@ class Orders:
             return
         unmet = self._unmet_condition(ticket, approvals)
         if unmet is not None:
-            gone(message, unmet, turn)
+            reply_gone(message, unmet, turn)
             self._verdicts.send_verdict(
                 ticket, message.header.sender, turn
             )  # the quorum conditions may have changed since the order
             return
         self._sign(ticket, signers, order_digest, message.header.sender, holder, turn)
         self._beats.keep(
-            [statement for a in approvals if (statement := statement_of(a.verdict_letter)) is not None], turn
+            [statement for a in approvals if (statement := statement_of(a.verdict_message)) is not None], turn
         )
 
     def _unmet_condition(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
@@ -187,7 +187,7 @@ class Orders:
             name = nonces_of(subject.request_id, holder)
             psigs = self._vault.sign(subject.wallet, name, signers, tasks)
         except NoncesGone:
-            tell(Kind.GONE, Gone("nonces-gone"), ticket, coordinator, turn)
+            send_for_ticket(Kind.GONE, Gone("nonces-gone"), ticket, coordinator, turn)
             return
         ticket.orders[coordinator] += 1
         record = self.keep(ticket, session_id, order_digest, (pubnonces, psigs), turn)
@@ -222,8 +222,8 @@ class Orders:
             next_receive=next_receive,
             next_change=next_change,
         )
-        keep_swaps(self._judge, subject, turn, is_signed=True)
-        keep_facts(ticket, turn)
+        store_swaps(self._judge, subject, turn, is_signed=True)
+        store_chain_facts(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)
         return record
 
@@ -240,7 +240,7 @@ class Orders:
         turn.store(entry, ticket.subject.wallet.wallet_id)
 
     def _send_psigs(self, ticket: Ticket, record: SignedRecord, coordinator: bytes, turn: Turn) -> None:
-        tell(
+        send_for_ticket(
             Kind.PARTIAL_SIGNATURES,
             PartialSignatures(record.psigs, record.policy_digest),
             ticket,
@@ -270,7 +270,7 @@ class Orders:
             *subject.next_indexes,
         )
         self._verdicts.drop_nonces(ticket)
-        keep_swaps(self._judge, subject, turn, is_signed=True)
+        store_swaps(self._judge, subject, turn, is_signed=True)
         turn.store(record, subject.wallet.wallet_id)
         for other in self._roster.coordinators:
             if other.identity != message.header.sender:
@@ -296,7 +296,7 @@ class Orders:
             self.send_final(trace, message.header.sender, turn)
             return
         if stored is None:
-            gone(message, "nonces-closed", turn)
+            reply_gone(message, "nonces-closed", turn)
             return
         turn.send_about(
             trace,

@@ -27,7 +27,7 @@ from cluster.records.changes import (
     ConsentRecord,
 )
 from cluster.records.log import Body
-from cluster.requests.policy_changes import Consent, Terms, consent_in, lacking, may_send, rule_of
+from cluster.requests.policy_changes import Consent, Terms, consent_in, may_send, missing_consents, rule_of
 from cluster.roster.roster import Roster
 from policy.budget.clock import SPREAD_MS
 from policy.comparing.diff import Diff
@@ -68,7 +68,7 @@ class Pending:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class ChangeProgress:
     """The progress of a pending change: the rule that applies, the missing consents and the remaining cooldown."""
 
     rule: ChangeRule
@@ -148,14 +148,14 @@ class Changes:
         """Return the pending change with this id, or None."""
         return next((pending for pending in self.pending.values() if pending.terms.id == change_id), None)
 
-    def standing(self, pending: Pending, now_ms: int) -> Standing:
+    def standing(self, pending: Pending, now_ms: int) -> ChangeProgress:
         """Return the progress of a change at `now_ms` on the policy clock."""
         old = self._judge.profiles.profile_for(pending.terms.wallet_id)
         assert old is not None  # a change always loosens an active profile
         rule = rule_of(old)
-        return Standing(
+        return ChangeProgress(
             rule,
-            tuple(lacking(rule, self._roster, pending.agreed)),
+            tuple(missing_consents(rule, self._roster, pending.agreed)),
             max(0, pending.since_ms + rule.cooldown_ms - now_ms),
             self._judge.clock_in_doubt,
         )
@@ -353,8 +353,8 @@ class Changes:
 
     def _adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
         policy_ms = self._judge.budget_time(turn.now)
-        kept = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
-        turn.store(kept, wallet_id)
+        record = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
+        turn.store(record, wallet_id)
         self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
     def _end_overtaken(self, turn: Turn) -> None:

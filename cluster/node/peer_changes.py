@@ -31,7 +31,7 @@ from cluster.requests.policy_changes import (
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
-MAX_HEARD = 16
+MAX_PEER_CHANGES = 16
 """The most changes kept per node, and the most that a node may announce in 24 hours."""
 
 DAY_MS = 24 * 3_600_000
@@ -75,7 +75,7 @@ class _Unreadable:
     code: str
 
 
-class HeardChanges:
+class PeerChanges:
     """The policy changes that other nodes have announced to this node."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
@@ -103,10 +103,10 @@ class HeardChanges:
                 pass
 
     def _add(self, heard: Heard) -> None:
-        """Add a change, dropping its node's oldest beyond `MAX_HEARD`."""
+        """Add a change, dropping its node's oldest beyond `MAX_PEER_CHANGES`."""
         terms = heard.terms
         theirs = [change for change in self.heard.values() if change.terms.node == terms.node]
-        for change in theirs[: max(0, len(theirs) + 1 - MAX_HEARD)]:
+        for change in theirs[: max(0, len(theirs) + 1 - MAX_PEER_CHANGES)]:
             del self.heard[change.terms.id]
             self._readings.pop(change.terms.id, None)
         self.heard[terms.id] = heard
@@ -161,12 +161,12 @@ class HeardChanges:
             self._send(known, known.answered, turn)
 
     def _over_daily_limit(self, node: bytes, wall_ms: int) -> bool:
-        """Return True if the node has announced `MAX_HEARD` changes within a day. Parsing one can take seconds."""
+        """Return True if the node has reached its daily limit of announcements. Parsing one can take seconds."""
         since_ms = wall_ms - DAY_MS
         self._unreadable = {i: change for i, change in self._unreadable.items() if change.at_ms > since_ms}
         theirs = [change for change in self.heard.values() if change.terms.node == node]
         unreadable = sum(change.node == node for change in self._unreadable.values())
-        return sum(change.heard_at_ms > since_ms for change in theirs) + unreadable >= MAX_HEARD
+        return sum(change.heard_at_ms > since_ms for change in theirs) + unreadable >= MAX_PEER_CHANGES
 
     def receive_ended(self, message: Message, turn: Turn) -> None:
         """Store the outcome of a peer's change. An unknown change is ignored."""

@@ -40,7 +40,7 @@ class People:
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
         )
-        if self._tickets.people.is_news(reply):
+        if self._tickets.people.is_newer(reply):
             self._store_reply(ticket, reply, turn)
         self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
 

@@ -13,12 +13,12 @@ from cluster.judge.judgement import PersonReply
 from cluster.messages.codec import Message
 from cluster.messages.kinds import PersonSays, SignedMessage
 
-MAX_WORDS = 64
+MAX_REPLIES = 64
 """The most replies per approver and spend, since each is stored. After that, only a rejection is accepted."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stated:
+class StoredApproverReply:
     """An approver's latest reply about a spend. `count` is the number of their replies, including this one.
 
     `freezes` is how often the wallet had been frozen at the time, and `psbt_id` identifies the PSBT shown.
@@ -33,10 +33,10 @@ class Stated:
     letter: Message
     freezes: int
     psbt_id: bytes
-    rejection: Stated | None
+    rejection: StoredApproverReply | None
 
     @property
-    def standing_no(self) -> Stated | None:
+    def active_rejection(self) -> StoredApproverReply | None:
         """The rejection that applies to the spend's other PSBTs, if any."""
         return self.rejection if self.word.yes else self
 
@@ -45,9 +45,9 @@ class PeopleReplies:
     """Approvers' latest replies, by spend id and identity key."""
 
     def __init__(self) -> None:
-        self._stated: dict[bytes, dict[bytes, Stated]] = {}
+        self._stated: dict[bytes, dict[bytes, StoredApproverReply]] = {}
 
-    def stated(self, spend_id: bytes, person: bytes) -> Stated | None:
+    def stated(self, spend_id: bytes, person: bytes) -> StoredApproverReply | None:
         """Return an approver's latest reply about a spend, even if it has expired."""
         return self._stated.get(spend_id, {}).get(person)
 
@@ -57,33 +57,33 @@ class PeopleReplies:
         return {
             spend_id
             for spend_id, stated in self._stated.items()
-            if any(reply.standing_no is not None for reply in stated.values())
+            if any(reply.active_rejection is not None for reply in stated.values())
         }
 
     def forget(self, spend_id: bytes) -> None:
         """Drop the replies about a spend that has no request and no rejection left."""
         self._stated.pop(spend_id, None)
 
-    def is_news(self, message: Message) -> bool:
+    def is_newer(self, message: Message) -> bool:
         """Return True if the reply is newer than the stored one and within the limit. A rejection wins a tie."""
         body = message.body
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, message.header.sender)
         if old is None:
             return True
-        if old.count >= MAX_WORDS and (body.yes or not old.word.yes):
+        if old.count >= MAX_REPLIES and (body.yes or not old.word.yes):
             return False
         return (body.said_at_ms, not body.yes) > (old.said_at_ms, not old.word.yes)
 
     def keep(
         self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
-        """Keep a reply that passed `is_news`, dated `policy_ms`. An approval expires no later than its request."""
+        """Keep a reply that passed `is_newer`, dated `policy_ms`. An approval expires no later than its request."""
         body, header = message.body, message.header
         assert isinstance(body, PersonSays)
         old = self.stated(body.spend_id, header.sender)
-        rejection = old.standing_no if old is not None and body.yes else None
-        self._stated.setdefault(body.spend_id, {})[header.sender] = Stated(
+        rejection = old.active_rejection if old is not None and body.yes else None
+        self._stated.setdefault(body.spend_id, {})[header.sender] = StoredApproverReply(
             PersonReply(header.sender, body.yes, policy_ms),
             body.said_at_ms,
             min(header.expires_at_ms, request_until_ms),
@@ -108,7 +108,7 @@ class PeopleReplies:
         it may already be signed, so its approvals do not expire.
         """
         newest = self._stated.get(spend_id, {}).values()
-        counting = (stated if stated.psbt_id == psbt_id else stated.standing_no for stated in newest)
+        counting = (stated if stated.psbt_id == psbt_id else stated.active_rejection for stated in newest)
         return tuple(
             stated.word
             for stated in counting

@@ -126,14 +126,14 @@ class Plans:
             case _:
                 pass
 
-    def _take_wallet(self, exact: bytes, sealed: bytes, wallet_id: bytes) -> Plan:
-        charter = decode(exact, Charter)
+    def _take_wallet(self, charter_bytes: bytes, sealed: bytes, wallet_id: bytes) -> Plan:
+        charter = decode(charter_bytes, Charter)
         wallet, self.just_made = self.just_made, None
         if wallet is None or wallet.wallet_id != wallet_id:
             recovery_data = self._vault.unseal(wallet_id, sealed)
             wallet = self._vault.recover(charter, recovery_data, known_keys(self.wallets))
         self._wallets[wallet_id] = wallet
-        plan = self.all.setdefault(digest(exact), Plan(charter, exact, Stage.MADE, 0))
+        plan = self.all.setdefault(digest(charter_bytes), Plan(charter, charter_bytes, Stage.MADE, 0))
         plan.stage, plan.sealed = Stage.MADE, sealed
         return plan
 
@@ -148,10 +148,10 @@ class Plans:
             raise BadMessage("keygen-unknown", "unknown wallet proposal")
         return plan
 
-    def consider(self, exact: bytes, wall_ms: int) -> Charter:
+    def consider(self, charter_bytes: bytes, wall_ms: int) -> Charter:
         """Decode and validate a proposed charter. Raises BadMessage if this node cannot accept it."""
         try:
-            charter = decode(exact, Charter)
+            charter = decode(charter_bytes, Charter)
             check_charter(charter, self._roster)
             check_new(charter)
         except (RosterError, ValueError) as error:

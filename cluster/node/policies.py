@@ -11,11 +11,11 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind, WalletState
 from cluster.node.own_changes import Changes
-from cluster.node.peer_changes import HeardChanges
+from cluster.node.peer_changes import PeerChanges
 from cluster.node.plans import Plan
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import open_carried
-from cluster.requests.policy_changes import hopeless, rule_of
+from cluster.requests.policy_changes import impossible_consents, rule_of
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -30,7 +30,7 @@ class PolicyHandler:
         self._judge = judge
         self._wallets = wallets
         self.own = Changes(roster, me, judge)
-        self.heard = HeardChanges(roster, me, judge, wallets)
+        self.heard = PeerChanges(roster, me, judge, wallets)
 
     @property
     def profiles(self) -> Profiles:
@@ -52,7 +52,7 @@ class PolicyHandler:
         """Activate the owner's profile (True) or make it pending (False). Raises ValueError if it is rejected."""
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
-        missing = hopeless(rule_of(self.profiles.read(texts)), self._roster)
+        missing = impossible_consents(rule_of(self.profiles.read(texts)), self._roster)
         if missing:
             raise ValueError(
                 f"this profile could never be loosened again, because the roster lacks {missing}; "

@@ -28,7 +28,7 @@ from cluster.messages.hello import RESTART_EVERY_MS
 from cluster.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedMessage
 from cluster.node.owner_commands import AddressesUsed
 from cluster.node.plans import Plan
-from cluster.node.tickets import Tickets, tell
+from cluster.node.tickets import Tickets, send_for_ticket
 from cluster.records.journal import UsedRecord
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -36,7 +36,7 @@ from cluster.wallets.wallet import Wallet
 OFFER_EVERY_MS = 10_000
 """How often requests that no coordinator has are offered, each time to the next coordinator."""
 
-GIVE_EVERY_MS = 4_000
+RESEND_EVERY_MS = 4_000
 """The shortest interval for resending an item to a coordinator. An honest one waits twice as long to ask again."""
 
 SILENT_AFTER_MS = 30_000
@@ -109,7 +109,7 @@ class HoldingHandler:
         for request_id in ask.requests:
             ticket = self._tickets.whole.get(request_id)
             if ticket is not None and ticket.live and self._may_send(request_id, coordinator, turn):
-                tell(Kind.HELD_REQUEST, HeldRequest(ticket.request), ticket, coordinator, turn)
+                send_for_ticket(Kind.HELD_REQUEST, HeldRequest(ticket.request), ticket, coordinator, turn)
 
     def tick(self, turn: Turn) -> None:
         """Offer the requests that no reachable coordinator has, to each coordinator in turn."""
@@ -117,7 +117,7 @@ class HoldingHandler:
         if self._offered_at_ms is not None and now_ms - self._offered_at_ms < OFFER_EVERY_MS:
             return
         self._offered_at_ms = now_ms
-        self._sent_at_ms = {key: ms for key, ms in self._sent_at_ms.items() if now_ms - ms < GIVE_EVERY_MS}
+        self._sent_at_ms = {key: ms for key, ms in self._sent_at_ms.items() if now_ms - ms < RESEND_EVERY_MS}
         live = {ticket.subject.request_id for ticket in self._tickets.live()}
         self._holders = {
             request_id: holders for request_id, holders in self._holders.items() if request_id in live
@@ -143,7 +143,7 @@ class HoldingHandler:
         """Apply the resend limit to an item. A 200-byte query can otherwise trigger a reply of half a megabyte."""
         now_ms = turn.now.monotonic_ms
         sent_ms = self._sent_at_ms.get((coordinator, item_id))
-        if sent_ms is not None and now_ms - sent_ms < GIVE_EVERY_MS:
+        if sent_ms is not None and now_ms - sent_ms < RESEND_EVERY_MS:
             return False
         self._sent_at_ms[coordinator, item_id] = now_ms
         return True
@@ -200,7 +200,7 @@ class HoldingHandler:
             return
         holders.add(coordinator)
         for reply in self._tickets.people.letters(ticket.subject.spend_id, request_id):
-            tell(Kind.HELD_WORD, HeldReply(reply), ticket, coordinator, turn)
+            send_for_ticket(Kind.HELD_WORD, HeldReply(reply), ticket, coordinator, turn)
         for session_id, signers in list(ticket.sessions.items())[-MAX_HELD_PARTS:]:
             parts = HeldParts(signers)
-            tell(Kind.HELD_PARTS, parts, ticket, coordinator, turn, session_id=session_id)
+            send_for_ticket(Kind.HELD_PARTS, parts, ticket, coordinator, turn, session_id=session_id)

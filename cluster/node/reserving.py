@@ -6,7 +6,7 @@ from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import Kind, OrderEntry, PolicyConsent
 from cluster.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
-from cluster.node.peer_changes import Heard, HeardChanges
+from cluster.node.peer_changes import Heard, PeerChanges
 from cluster.node.signing import SigningHandler
 from cluster.node.vault import reserved_for
 from cluster.peers.heartbeats import BeatHandler
@@ -18,7 +18,7 @@ MAX_RESERVED = 64
 class ReserveHandler:
     """Handles an online node's part in a round trip to an air-gapped signer."""
 
-    def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: HeardChanges) -> None:
+    def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: PeerChanges) -> None:
         self._signing = signing
         self._beats = beats
         self._changes = changes

@@ -95,7 +95,7 @@ class SigningHandler:
             case _:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
-    def has_end(self, message: Message) -> bool:
+    def has_early_final(self, message: Message) -> bool:
         """Return True if the coordinator has already sent this request's Final. It then proposes the request
         only once.
         """
@@ -108,7 +108,7 @@ class SigningHandler:
         A node outside the quorum learns of a payment afterwards, and receives the Final first. If that Final
         turns out to be invalid, the verdict is sent after all.
         """
-        has_ended = self.has_end(message)
+        has_ended = self.has_early_final(message)
         end = self._early_finals.pop(message.header.sender, None)
         self.verdicts.propose(message, request, turn, silently=has_ended)
         ticket = self.tickets.whole.get(message.header.request_id)
@@ -121,7 +121,7 @@ class SigningHandler:
             self.verdicts.speak(ticket, message.header.sender, turn)
             raise
 
-    def heed_head(self, turn: Turn) -> None:
+    def on_rollback_status(self, turn: Turn) -> None:
         """Judge the affected requests again after the rollback status of this node's log has changed."""
         for ticket in self.tickets.live():
             held = self._heads.held(ticket.subject.wallet.wallet_id)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from cluster.judge.judgement import NOTHING_SAID, Judge
+from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
@@ -15,11 +15,11 @@ from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 
 
-def keep_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -> None:
+def store_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -> None:
     """Store the terms of a request's swaps and, if it is signed, mark their invoices as used."""
     if subject.spend.swaps:
-        facts, wallet_id = judge.facts(subject, NOTHING_SAID, turn.now), subject.wallet.wallet_id
-        for entry in judge.swaps.news_in(facts, wallet_id, turn.now.wall_ms, is_signed=is_signed):
+        facts, wallet_id = judge.facts(subject, NO_REPLIES, turn.now), subject.wallet.wallet_id
+        for entry in judge.swaps.new_records(facts, wallet_id, turn.now.wall_ms, is_signed=is_signed):
             turn.store(entry, wallet_id)
 
 

@@ -60,7 +60,7 @@ MAX_NOTICES = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class StoredOwnerReply:
     """The owner's latest reply about a spend. A rejection never expires, and an approval covers one PSBT until
     its request expires.
 
@@ -72,10 +72,10 @@ class Said:
     until_ms: int
     freezes: int
     psbt_id: bytes
-    rejection: Said | None
+    rejection: StoredOwnerReply | None
 
     @property
-    def standing_no(self) -> Said | None:
+    def active_rejection(self) -> StoredOwnerReply | None:
         """The rejection that applies to the spend's other PSBTs, if any."""
         return self.rejection if self.word.yes else self
 
@@ -90,7 +90,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
         self.commitments = Commitments()
-        self._answers: dict[bytes, Said] = {}
+        self._answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
         self._notified: dict[tuple[bytes, str], None] = {}
@@ -147,7 +147,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         begun = ticket.state is State.MAY_BE_SIGNED
         reply = self._answers.get(spend_id)
         if reply is not None and reply.psbt_id != psbt_id:
-            reply = reply.standing_no
+            reply = reply.active_rejection
         is_valid = reply is not None and (
             not reply.word.yes or (reply.freezes >= freezes and (begun or wall_ms <= reply.until_ms))
         )
@@ -169,7 +169,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         waits = ticket.judgement.decision is Decision.WAIT
         return waits and self._waits.since_ms(ticket.subject.spend_id, ticket) is None
 
-    def untold(self, ticket: Ticket) -> tuple[str, ...]:
+    def unsent_notices(self, ticket: Ticket) -> tuple[str, ...]:
         """Return the request's notices that the owner has not yet been sent."""
         notices = dict.fromkeys(ticket.judgement.notices)
         return tuple(text for text in notices if (ticket.request_id, text) not in self._notified)
@@ -192,7 +192,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         retained |= {spend_id for i, spend_id in self._replied_spends.items() if i in self.whole}
         since_ms = wall_ms - self.kept_ms
         retained |= {self._spend_of(item) for item in self.ended.values() if item.expires_at_ms >= since_ms}
-        retained |= {spend_id for spend_id, reply in self._answers.items() if reply.standing_no is not None}
+        retained |= {
+            spend_id for spend_id, reply in self._answers.items() if reply.active_rejection is not None
+        }
         retained |= self.people.refused | self._waits.spend_ids
         notified = {request_id for request_id, _ in list(self._notified)[-MAX_NOTICES:]}
         retained |= {self._spend_of(item) for i, item in self.ended.items() if i in notified}
@@ -321,15 +323,17 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
         before = self._answers.get(entry.spend_id)
-        rejection = before.standing_no if before is not None and entry.yes else None
+        rejection = before.active_rejection if before is not None and entry.yes else None
         if rejection is not None and rejection.psbt_id == ticket.psbt_id:
             rejection = None
-        self._answers[entry.spend_id] = Said(reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection)
+        self._answers[entry.spend_id] = StoredOwnerReply(
+            reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection
+        )
         self._replied_spends[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes
         if entry.yes and ticket.state is State.REFUSED:
             ticket.state, ticket.judgement = State.OPEN, Judgement.nothing_yet()
-            self.keep_on(ticket.request_id)
+            self.reopen(ticket.request_id)
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
@@ -369,14 +373,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                     self.end(ticket)
 
 
-def gone(message: Message, code: str, turn: Turn, about: bytes = NO_ID) -> None:
+def reply_gone(message: Message, code: str, turn: Turn, about: bytes = NO_ID) -> None:
     """Reply with Gone. `about` names the signer that this node refuses to sign with, if that is the reason."""
     header = message.header
     body = Gone(code, about)
     turn.send_about(header, Kind.GONE, header.sender, body)
 
 
-def tell(
+def send_for_ticket(
     kind: Kind,
     body: Verdict | Nonces | PartialSignatures | Gone | Withdraw | HeldRequest | HeldReply | HeldParts,
     ticket: Ticket,

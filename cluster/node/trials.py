@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.judge.judgement import NOTHING_SAID, Judge
+from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
@@ -71,7 +71,7 @@ class TrialHandler:
 
     def _judged(self, subject: Subject, turn: Turn) -> TrialSaid:
         held = self._heads.held(subject.wallet.wallet_id)
-        judgement = held or self._judge.judge(subject, NOTHING_SAID, turn.now)
+        judgement = held or self._judge.judge(subject, NO_REPLIES, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
         return TrialSaid(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)

@@ -1,6 +1,6 @@
 """The holder of a node's secrets: host keys, shares, nonces and key generation state.
 
-All arguments and results are public or sealed values, so the vault could run as a separate process. Shares are
+No secret key, share or secret nonce leaves the vault, so it could run as a separate process. Shares are
 never written to a file, but derived from the seed and recovery data at each start. Nonces and key generation
 secrets stay in memory. Only an air-gapped signer stores two more secrets, sealed: the randomness of an
 unfinished key generation and, if its owner wants one, the seed of a nonce pool.

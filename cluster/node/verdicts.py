@@ -24,12 +24,12 @@ from cluster.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.node.chain import keep_facts
+from cluster.node.chain import store_chain_facts
 from cluster.node.owner_commands import Answer
 from cluster.node.rescue_gate import check_asker, may_ask
-from cluster.node.swaps import keep_swaps
+from cluster.node.swaps import store_swaps
 from cluster.node.ticket import State, Ticket
-from cluster.node.tickets import Tickets, gone, tell
+from cluster.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.node.vault import Batch, Vault, nonces_of
 from cluster.peers.heads import HeadHandler
 from cluster.records.journal import (
@@ -172,7 +172,7 @@ class Verdicts:
             self.drop_nonces(ticket)
             return
         before = ticket.judgement
-        if self._tickets.commitments.serve_another(subject):
+        if self._tickets.commitments.reuses_nonces(subject):
             digest = self._judge.digest_for(subject.wallet.wallet_id)
             ticket.judgement = Judgement.refusal((NONCES_USED,), digest)
         else:
@@ -183,7 +183,7 @@ class Verdicts:
             self.drop_nonces(ticket)
         if ticket.judged is not None and ticket.judgement.same_as(before):
             return
-        keep_facts(ticket, turn)
+        store_chain_facts(ticket, turn)
         turn.store(
             JudgedRecord(
                 turn.now.wall_ms,
@@ -204,11 +204,11 @@ class Verdicts:
         # confirmed.
         if self._tickets.starts_waiting(ticket) and not self._judge.clock_in_doubt:
             turn.store(WaitRecord(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
-        for notice in self._tickets.untold(ticket):
+        for notice in self._tickets.unsent_notices(ticket):
             turn.store(NoticeRecord(now_ms, subject.request_id, notice), wallet_id)
             turn.notify(Notice(subject.request_id, subject.wallet.charter.name, notice))
         if judgement.approves:
-            keep_swaps(self._judge, subject, turn, is_signed=False)
+            store_swaps(self._judge, subject, turn, is_signed=False)
         if judgement.shadow is not None:
             turn.store(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
         if judgement.freezes and not self._judge.holds.own(wallet_id):
@@ -216,14 +216,14 @@ class Verdicts:
 
     def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         """Send the current verdict and, if it is an approval, the nonces."""
-        tell(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
+        send_for_ticket(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
         if ticket.live and ticket.judgement.approves:
             self._send_nonces(ticket, coordinator, turn)
 
     def _send_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
         nonces = self.batch(ticket, coordinator, turn.now.wall_ms + NONCE_LIFE_MS, turn)
-        tell(Kind.NONCES, nonces, ticket, coordinator, turn)
+        send_for_ticket(Kind.NONCES, nonces, ticket, coordinator, turn)
 
     def batch(self, ticket: Ticket, holder: bytes, until_ms: int, turn: Turn) -> Nonces:
         """Return the holder's unused nonces, or generate new ones valid until `until_ms`.
@@ -248,7 +248,7 @@ class Verdicts:
         """Answer a NonceRequest with nonces if the request is still approved, otherwise with the verdict or Gone."""
         ticket = self._tickets.of(message)
         if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
-            gone(message, "nonces-closed", turn)
+            reply_gone(message, "nonces-closed", turn)
             return
         self.judge_again(ticket, turn)
         if not ticket.judgement.approves:
@@ -289,7 +289,7 @@ class Verdicts:
             self.drop_nonces(ticket)
         for coordinator in turn.coordinators:
             if was_approved and not yes:
-                tell(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
+                send_for_ticket(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
             self.send_verdict(ticket, coordinator, turn)
         for (
             other
@@ -344,7 +344,7 @@ class Verdicts:
             self.drop_nonces(ticket, *turn.coordinators)
         for coordinator in turn.coordinators:
             if was_approved and not ticket.judgement.approves:
-                tell(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
+                send_for_ticket(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
             self.send_verdict(ticket, coordinator, turn)
         if ticket.judgement.asks_owner and not asked:
             turn.ask(self.question(ticket))

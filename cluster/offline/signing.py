@@ -85,7 +85,7 @@ def _chosen(visit: OfflineRun, ticket: Ticket, companies: Sequence[Company], tur
     chosen: list[Company] = []
     faults: list[str] = []
     for company in companies:
-        doubted = node.beats.approved((one.verdict_letter for one in company.approvals), turn)
+        doubted = node.beats.approved((one.verdict_message for one in company.approvals), turn)
         lacks = company.lacks(judgement.conditions, mine, ticket.subject.route)
         lacks += [f"{node.roster.name_of(doubted)} speaks from older records than before"] if doubted else []
         faults += lacks
@@ -160,5 +160,5 @@ def _signed(visit: OfflineRun, ticket: Ticket, company: Company, turn: Turn) -> 
     except ValueError as error:
         raise BadMessage("order-nonces", str(error)) from None
     session_id = subject.session_id((*company.others, Signer(me, part[0])))
-    node.beats.keep(filter(None, (statement_of(one.verdict_letter) for one in company.approvals)), turn)
+    node.beats.keep(filter(None, (statement_of(one.verdict_message) for one in company.approvals)), turn)
     return node.signing.orders.keep(ticket, session_id, company.digest, part, turn)

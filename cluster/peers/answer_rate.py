@@ -23,7 +23,7 @@ class _Answer:
     monotonic_ms: int
 
 
-class Answering:
+class ReplyLimiter:
     """Decides which queries to answer, and which are replays or over the rate limit."""
 
     def __init__(self, every_ms: int) -> None:

@@ -17,7 +17,7 @@ from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import ClockAsk, ClockSaid, Kind
-from cluster.peers.answer_rate import Answering
+from cluster.peers.answer_rate import ReplyLimiter
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -63,7 +63,7 @@ class ClockHandler:
         self._judge = judge
         self._wallets = wallets
         self._reports: dict[bytes, _Report] = {}
-        self._answering = Answering(ANSWER_EVERY_MS)
+        self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._asked_ms: int | None = None
         self._attempts = 0
 

@@ -19,7 +19,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedMessage
 from cluster.messages.statements import read_statement
-from cluster.peers.answer_rate import Answering
+from cluster.peers.answer_rate import ReplyLimiter
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.heads import LineageRecord, QuarantineRecord
@@ -105,7 +105,7 @@ class HeadHandler:
         self._anchored = anchored
         self._log = chain
         self._query = _QueryState()
-        self._answering = Answering(ANSWER_EVERY_MS)
+        self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._started = False
         self._rebuilt = False
         self._vouched = False
@@ -262,7 +262,7 @@ class HeadHandler:
         self, lineage: int, height: int, by: bytes, signed: SignedMessage | None, turn: Turn
     ) -> None:
         """Store a quarantine record and alert the owner."""
-        own_height = self.trail_height(turn)
+        own_height = self.committed_height(turn)
         turn.store(QuarantineRecord(turn.now.wall_ms, self.lineage, own_height, lineage, height, by, signed))
         who = "its anchor" if by == NO_ID else self._roster.name_of(by)
         text = (
@@ -274,7 +274,7 @@ class HeadHandler:
     def damaged(self, description: str, turn: Turn) -> None:
         """Start a quarantine because a stored record that start-up does not read was found to be altered."""
         if self.quarantine is None:
-            own_height = self.trail_height(turn)
+            own_height = self.committed_height(turn)
             turn.store(
                 QuarantineRecord(
                     turn.now.wall_ms, self.lineage, own_height, self.lineage, own_height, self._me, None
@@ -283,7 +283,7 @@ class HeadHandler:
         turn.notify(Notice(self._me, "", f"{description}; signing is stopped", ROLLBACK))
 
     @staticmethod
-    def trail_height(turn: Turn) -> int:
+    def committed_height(turn: Turn) -> int:
         """Return the height of the log without the records of this step."""
         return turn.head.height - len(turn.stored)
 

@@ -45,7 +45,7 @@ KEEP_EVERY_MS = 30_000
 KEEP_BYTES = 1024
 """The bytes stored per peer in that interval. A larger message lengthens the peer's interval in proportion."""
 
-REMEMBERED_BEATS = 64
+MAX_SENT_BEATS = 64
 """The number of this node's recent heartbeats that it can recognise in echoes."""
 
 MAX_SETTLED = 8
@@ -151,7 +151,7 @@ class BeatHandler:
         for coordinator in turn.coordinators:
             outgoing = turn.send(Kind.HEARTBEAT, coordinator, beat)
             self._sent[_tag(outgoing.signature)] = (self._beats, turn.now.monotonic_ms)
-        while len(self._sent) > REMEMBERED_BEATS:
+        while len(self._sent) > MAX_SENT_BEATS:
             self._sent.pop(next(iter(self._sent)))
 
     def _of_wallet(self, wallet_id: bytes) -> WalletBeat:
@@ -208,7 +208,7 @@ class BeatHandler:
 
     # Receiving.
 
-    def heard_coordinator(self, turn: Turn) -> None:
+    def note_coordinator_contact(self, turn: Turn) -> None:
         """Note a message from a coordinator, which shows that the local connection is up."""
         now_ms = turn.now.monotonic_ms
         if self._last_contact_ms is None or now_ms - self._last_contact_ms > LINK_LOST_MS:

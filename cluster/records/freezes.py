@@ -14,7 +14,7 @@ class FreezeIssued(Body, frozen=True):
     policy_ms: Millis
 
 
-class FreezeHeard(Body, frozen=True):
+class FreezeReceived(Body, frozen=True):
     """Another node or an approver froze the wallet here: the signed message, and the period on the policy
     clock.
 

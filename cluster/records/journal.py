@@ -37,7 +37,7 @@ from cluster.records.changes import (
 )
 from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
 from cluster.records.drills import DrillPassed, DrillSigned
-from cluster.records.freezes import FreezeDelayed, FreezeHeard, FreezeIssued, FreezeMoved
+from cluster.records.freezes import FreezeDelayed, FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTrusted, QuarantineRecord
 from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
@@ -348,7 +348,7 @@ KINDS: dict[str, type[Body]] = {
     "drill-signed": DrillSigned,
     "drill-passed": DrillPassed,
     "freeze-issued": FreezeIssued,
-    "freeze-heard": FreezeHeard,
+    "freeze-heard": FreezeReceived,
     "freeze-delayed": FreezeDelayed,
     "freeze-moved": FreezeMoved,
     "shadow": ShadowRecord,

@@ -42,7 +42,7 @@ def snapshot_of(
             hashes[last.height - 1] = last.hash
             yield last.height - 1, record
 
-    heights = standing(passing(), needs)
+    heights = retained_heights(passing(), needs)
     if not hashes or last != head:
         raise ValueError("a snapshot must follow the last record of the log")
     digest = digest_of(hashes[height] for height in heights)
@@ -50,7 +50,7 @@ def snapshot_of(
     return SnapshotRecord(at_ms, packed(heights), digest, deeds, counts, since)
 
 
-def standing(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
+def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
     """Return the heights to retain, given (height, record) pairs in order.
 
     Which outputs of a request belong to the wallet depends on the addresses used when it arrived. So the

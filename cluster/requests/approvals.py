@@ -52,8 +52,8 @@ class Approval(Struct, frozen=True):
     verdict: Verdict
     pubnonces: tuple[bytes, ...]
     nonces_boot_id: bytes
-    nonces_letter: bytes
-    verdict_letter: Message
+    nonces_bytes: bytes
+    verdict_message: Message
     signed: bytes
 
 
@@ -109,7 +109,7 @@ def read_verdict(
     *,
     skew_ms: int = 2 * CLOCK_SKEW_MS,
 ) -> Message:
-    """Verify and return a member's verdict on this request, or raise BadMessage. The caller checks its expiry.
+    """Verify and return a member's verdict on this request, or raise BadMessage. It may have expired.
 
     Args:
         skew_ms: how far the local clock may be behind the sender's. The default allows for the relay's clock
@@ -126,8 +126,8 @@ def read_approval(
     entry: OrderEntry, charter: Charter, request_id: bytes, spend_id: bytes, count: int, wall_ms: int
 ) -> Approval:
     """Verify one entry of an order. Raises BadMessage unless it has a valid approval and `count` unexpired nonces."""
-    verdict_message = read_verdict(entry.verdict, charter, request_id, wall_ms)
-    verdict = verdict_message.body
+    opened_verdict = read_verdict(entry.verdict, charter, request_id, wall_ms)
+    verdict = opened_verdict.body
     assert isinstance(verdict, Verdict)
     if verdict.decision is not Decision.APPROVE or verdict.spend_id != spend_id:
         raise BadMessage("approval-missing", "a signer's verdict does not approve this spend")
@@ -139,22 +139,22 @@ def read_approval(
         raise BadMessage("approval-expired", "a signer's approval has expired")
     nonces = nonces_message.body
     assert isinstance(nonces, Nonces)
-    if nonces_message.header.sender != verdict_message.header.sender:
+    if nonces_message.header.sender != opened_verdict.header.sender:
         raise BadMessage("order-nonces", "nonces and verdict are from different signers")
     if len(nonces.pubnonces) != count:
         raise BadMessage("order-nonces", f"{len(nonces.pubnonces)} nonces for {count} signing tasks")
     if nonces.expires_at_ms < wall_ms:
         raise BadMessage("order-nonces-expired", "a signer's nonces have expired")
-    participant = charter.participant(verdict_message.header.sender)
+    participant = charter.participant(opened_verdict.header.sender)
     assert participant is not None  # checked by _check_subject
     return Approval(
         participant,
-        verdict_message.header.sender,
+        opened_verdict.header.sender,
         verdict,
         nonces.pubnonces,
         nonces_message.header.boot_id,
         entry.nonces.letter,
-        verdict_message,
+        opened_verdict,
         signed,
     )
 

@@ -13,7 +13,7 @@ from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.quorum import Seat
 
-THERE = (
+BUNDLE_KINDS = (
     Kind.PROPOSE, Kind.PERSON_RELAY, Kind.POLICY_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
 )  # fmt: skip
@@ -49,7 +49,7 @@ def read_bundle(
         raise BadMessage("bundle-addressee", "the bundle is not addressed to a node of this cluster")
     if node not in {None, header.addressee}:
         raise BadMessage("bundle-addressee", f"the bundle is addressed to {roster.name_of(header.addressee)}")
-    return header, body, _open_contents(header, body.letters, THERE)
+    return header, body, _open_contents(header, body.letters, BUNDLE_KINDS)
 
 
 def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:

@@ -28,7 +28,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 
 Sats = Annotated[int, Meta(ge=0, le=MOST_SATS)]
 Seconds = Annotated[int, Meta(ge=0, le=2**36)]
-Words = Annotated[str, Meta(max_length=400)]
+ShortText = Annotated[str, Meta(max_length=400)]
 
 
 class _Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -66,11 +66,11 @@ class Movement(_Payload, frozen=True):
     broadcast.
     """
 
-    txid: Words
+    txid: ShortText
     sats: Annotated[int, Meta(ge=-MOST_SATS, le=MOST_SATS)]
     at_s: Seconds
-    state: Words
-    words: Words
+    state: ShortText
+    words: ShortText
 
 
 class Holdings(_Payload, frozen=True, tag="holdings"):
@@ -80,7 +80,7 @@ class Holdings(_Payload, frozen=True, tag="holdings"):
     waiting_sats: Sats
     height: Count
     tip_s: Seconds
-    trouble: Words
+    trouble: ShortText
     next_receive: Count
     history: Annotated[tuple[Movement, ...], Meta(max_length=NEWEST)]
 
@@ -100,7 +100,7 @@ class Taken(_Payload, frozen=True, tag="taken"):
 class Declined(_Payload, frozen=True, tag="declined"):
     """A refusal, with its reason in one line."""
 
-    words: Words
+    words: ShortText
 
 
 Result = Holdings | Drawn | Taken | Declined

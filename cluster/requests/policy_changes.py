@@ -106,16 +106,16 @@ def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
     return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
 
 
-def hopeless(rule: ChangeRule, roster: Roster) -> str:
+def impossible_consents(rule: ChangeRule, roster: Roster) -> str:
     """Describe the consents that a rule needs but the roster cannot provide, or return "" if there are none.
 
     Under such a rule, the profile could never be loosened again.
     """
     everybody = {entry.identity for entry in (*roster.nodes, *roster.people)}
-    return "; ".join(lacking(rule, roster, everybody))
+    return "; ".join(missing_consents(rule, roster, everybody))
 
 
-def lacking(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iterator[str]:
+def missing_consents(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]) -> Iterator[str]:
     """Yield a description of each missing consent. `agreed` must include the proposing node."""
     nodes = {node.role for node in roster.nodes if node.identity in agreed}
     for role in rule.nodes:

@@ -90,7 +90,7 @@ class Trace:
     codes: tuple[str, ...] = ()
 
 
-class Whole(Protocol):
+class FullRequest(Protocol):
     """A request that is kept in full with its Subject, such as a node's ticket or a coordinator's job."""
 
     @property
@@ -114,7 +114,7 @@ def _is_hex(text: str) -> bool:
     return not set(text) - set("0123456789abcdef")
 
 
-W = TypeVar("W", bound=Whole)
+W = TypeVar("W", bound=FullRequest)
 T = TypeVar("T", bound=Trace)
 
 
@@ -161,7 +161,7 @@ class RequestStore(Generic[W, T]):
         """Keep a failed request in full until `until_ms`."""
         heapq.heappush(self._expiries, (until_ms, request_id))
 
-    def keep_on(self, request_id: bytes) -> None:
+    def reopen(self, request_id: bytes) -> None:
         """Cancel the scheduled end of a failed request that was reopened."""
         self._expiries = [expiry for expiry in self._expiries if expiry[1] != request_id]
         heapq.heapify(self._expiries)

@@ -36,7 +36,7 @@ from cluster.messages.kinds import (
     SignerPart,
 )
 from cluster.node.owner_commands import AddressesUsed, Answer
-from cluster.node.rebuilding import GIVE_EVERY_MS, OFFER_EVERY_MS
+from cluster.node.rebuilding import OFFER_EVERY_MS, RESEND_EVERY_MS
 from cluster.requests.subject import check_parts
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter, CharterMember
@@ -238,7 +238,7 @@ def test_what_a_coordinator_asks_for_again_and_again_it_is_given_once_in_a_while
 
     assert given() == [Kind.HELD_WALLET, Kind.HELD_REQUEST]
     assert [given() for _ in range(20)] == [[]] * 20
-    world.advance(GIVE_EVERY_MS)
+    world.advance(RESEND_EVERY_MS)
     assert given() == [Kind.HELD_WALLET, Kind.HELD_REQUEST]
 
 

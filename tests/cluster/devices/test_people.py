@@ -12,7 +12,7 @@ from cluster.machine.step import Outgoing
 from cluster.messages.codec import Message, MessageSigner, open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedMessage, Verdict
 from cluster.node.owner_commands import Freeze, Thaw
-from cluster.node.people_replies import MAX_WORDS
+from cluster.node.people_replies import MAX_REPLIES
 from cluster.records.journal import PersonSaidRecord, SignedRecord, read
 
 
@@ -452,10 +452,10 @@ def test_the_same_word_again_is_answered_and_changes_nothing() -> None:
 
 def test_a_flood_of_words_is_bounded_and_a_no_is_still_heard() -> None:
     liar = Liar(TWO.replace("treasurer: 2", "board: 1").replace("distinct: 2", "distinct: 1"))
-    for _ in range(MAX_WORDS + 20):
+    for _ in range(MAX_REPLIES + 20):
         liar.relay(liar.word("ann"))
     kept = [read(record) for record in liar.world.seats["node0"].disk if record.kind == "person-said"]
-    assert len(kept) == MAX_WORDS
+    assert len(kept) == MAX_REPLIES
     liar.relay(liar.word("ann", yes=False))
     liar.relay(liar.word("ann"))
     words = liar.world.node("node0").signing.tickets.people.of(

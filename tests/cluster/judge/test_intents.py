@@ -227,7 +227,7 @@ class TestMessages:
 
     def test_one_that_is_too_large_is_never_made(self) -> None:
         q = Quorums(REQUIRED)
-        with pytest.raises(ValueError, match="over its cap"):
+        with pytest.raises(ValueError, match="exceeds its limit"):
             sign_intent(
                 q.message_signer,
                 q.wallet.wallet_id,

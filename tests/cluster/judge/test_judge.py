@@ -12,7 +12,7 @@ from worlds.values import replace
 from assent._device.datadir import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
-from cluster.judge.judgement import NOTHING_SAID, Judgement, OwnerReply, Words
+from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Words
 from cluster.judge.policy_judge import CLOCK_EVERY_MS, PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
@@ -23,7 +23,7 @@ from cluster.process.config import Config
 from cluster.process.party import Party
 from cluster.process.serving_node import serve_node
 from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
-from cluster.records.freezes import FreezeDelayed, FreezeHeard
+from cluster.records.freezes import FreezeDelayed, FreezeReceived
 from cluster.records.journal import PolicyRecord, SignedRecord
 from cluster.records.listed import Listed
 from cluster.records.log import NO_WALLET
@@ -118,7 +118,7 @@ def later(ms: int, now: Now = START) -> Now:
 
 
 def says(judge: PolicyJudge, about: Subject, now: Now = START) -> tuple[Decision, tuple[str, ...]]:
-    said = judge.judge(about, NOTHING_SAID, now)
+    said = judge.judge(about, NO_REPLIES, now)
     return said.decision, said.codes
 
 
@@ -306,7 +306,7 @@ def test_what_an_earlier_program_remembered_by_a_wrong_first_hour_comes_back(
 
 def test_a_freeze_that_release_1_moved_is_read_as_it_was(world: PolicedWorld) -> None:
     judge, word, who = judge_of(world), SignedMessage(b"", bytes(64)), bytes(32)
-    judge.apply(FreezeHeard(0, word, who, who, 1_000, 2_000, sure=False), NO_WALLET)
+    judge.apply(FreezeReceived(0, word, who, who, 1_000, 2_000, sure=False), NO_WALLET)
     judge.apply(FreezeDelayed(0, who, who, 3_000, 4_000), NO_WALLET)
     assert judge.holds.of(NO_WALLET) == (Hold(who, who, 3_000, 4_000, sure=True),)
 

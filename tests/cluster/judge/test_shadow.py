@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.values import replace
 
-from cluster.judge.judgement import NOTHING_SAID
+from cluster.judge.judgement import NO_REPLIES
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowVerdict
@@ -164,10 +164,10 @@ def test_a_judgement_is_the_same_with_a_draft_and_without() -> None:
     judge = world.watch.judges["node0"].inner
     assert isinstance(judge, PolicyJudge)
     [ticket] = world.node("node0").signing.tickets.whole.values()
-    bare = judge.judge(ticket.subject, NOTHING_SAID, world.now)
+    bare = judge.judge(ticket.subject, NO_REPLIES, world.now)
     for text in (STRICTER, ASKS, FRIENDS.replace("[friends, own]", "own")):
         judge.apply(ShadowRecord(0, text, ""), NO_WALLET)
-        found = judge.judge(ticket.subject, NOTHING_SAID, world.now)
+        found = judge.judge(ticket.subject, NO_REPLIES, world.now)
         assert found.shadow is not None
         assert replace(found, shadow=None) == bare
         assert found.same_as(bare)

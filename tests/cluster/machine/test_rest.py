@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from cluster.machine.rest import LONGEST_MS, Rest
+from cluster.machine.rest import MAX_IDLE_MS, Rest
 from cluster.machine.step import Now
 
 
@@ -18,5 +18,5 @@ def test_handlers_rest_until_they_are_due_or_disturbed():
 
     assert tick(0, 49, 50, 51) == [50, 50, None, None]
     rest.disturb()
-    tick(60, 59 + LONGEST_MS, 60 + LONGEST_MS)
-    assert woken == [0, 50, 60, 60 + LONGEST_MS]
+    tick(60, 59 + MAX_IDLE_MS, 60 + MAX_IDLE_MS)
+    assert woken == [0, 50, 60, 60 + MAX_IDLE_MS]

@@ -155,7 +155,7 @@ def test_a_message_inside_another_must_be_of_its_kind_and_signed() -> None:
 
 
 def test_a_message_over_its_cap_is_not_sent() -> None:
-    with pytest.raises(ValueError, match="over its cap"):
+    with pytest.raises(ValueError, match="exceeds its limit"):
         message_signer().send(Kind.GONE, BOB.public, Gone("x" * 5000), expires_at_ms=10)
 
 

@@ -17,7 +17,7 @@ from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Decision, Kind
-from cluster.node.chain import SPLIT, STANDS_STILL, UNHEARD, WENT_BACK
+from cluster.node.chain import SPLIT, STANDS_STILL, UNREQUESTED_SPEND, WENT_BACK
 from cluster.node.owner_commands import ClockConfirmed
 from cluster.records.journal import RosterRecord, SignedRecord, note, read
 from cluster.records.log import Record
@@ -153,16 +153,16 @@ def test_a_payment_that_a_node_never_heard_of_counts_and_alarms(place: Place) ->
     next_one = place.pay("next")
     for _ in range(2):
         place.tell(place.news(next_one, spends=(spent(place, mine), stolen)))
-    told = [one for one in world.seats["node0"].told if one.code == UNHEARD]
+    told = [one for one in world.seats["node0"].told if one.code == UNREQUESTED_SPEND]
     assert len(told) == 1
     assert stolen.txid.hex() in told[0].text
-    assert UNHEARD in world.node("node0").chain.alarms(world.now.wall_ms)
+    assert UNREQUESTED_SPEND in world.node("node0").chain.alarms(world.now.wall_ms)
     assert "policy-velocity-sum" in place.codes(place.ask(next_one))
     world.stop("node0")
     world.restart("node0")
-    assert UNHEARD in world.node("node0").chain.alarms(world.now.wall_ms)
+    assert UNREQUESTED_SPEND in world.node("node0").chain.alarms(world.now.wall_ms)
     place.tell(place.news(next_one, spends=(stolen,)))
-    assert len([one for one in world.seats["node0"].told if one.code == UNHEARD]) == 1
+    assert len([one for one in world.seats["node0"].told if one.code == UNREQUESTED_SPEND]) == 1
 
 
 def test_whom_others_paid_was_not_paid_by_this_node(place: Place) -> None:
@@ -204,7 +204,7 @@ def test_a_payment_that_two_made_is_known_to_the_third(place: Place, starting: b
     if starting:
         world.restart(spare)
     place.tell(place.news(spends=(spent(place, paid),)), spare)
-    assert UNHEARD not in world.node(spare).chain.alarms(world.now.wall_ms)
+    assert UNREQUESTED_SPEND not in world.node(spare).chain.alarms(world.now.wall_ms)
 
 
 def test_what_comes_while_nothing_is_believed_is_still_to_be_counted(place: Place) -> None:
@@ -221,7 +221,7 @@ def test_what_comes_while_nothing_is_believed_is_still_to_be_counted(place: Plac
     assert handler.counted_to == 1_000
     place.tell(replace(behind, tip_ms=world.now.wall_ms))
     assert handler.counted_to == 1_002
-    assert UNHEARD in handler.alarms(world.now.wall_ms)
+    assert UNREQUESTED_SPEND in handler.alarms(world.now.wall_ms)
 
 
 def test_what_others_spent_counts_from_when_the_hour_is_known(place: Place) -> None:

@@ -15,7 +15,7 @@ from cluster.machine.step import Step
 from cluster.messages.kinds import Decision, Kind, PolicyChange, PolicyEnded, PolicyRelay, SignedMessage
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.node.peer_changes import MAX_HEARD
+from cluster.node.peer_changes import MAX_PEER_CHANGES
 from cluster.records.changes import ChangeEnded, ChangeHeard
 from cluster.records.journal import PolicyRecord, read
 from cluster.wallets.wallet import Wallet
@@ -172,14 +172,18 @@ def test_a_node_that_announces_without_end_fills_neither_disk_nor_memory() -> No
     world = ChangingWorld()
     world.loosen()
     true, node0 = announced(world), world.identity("node0")
-    for number in range(MAX_HEARD + 20):
+    for number in range(MAX_PEER_CHANGES + 20):
         forged(world, node0, replace(true, nonce=number.to_bytes(32, "big")))
-    assert len(world.kept("node1", ChangeHeard)) == len(world.node("node1").policies.heard.heard) == MAX_HEARD
+    assert (
+        len(world.kept("node1", ChangeHeard))
+        == len(world.node("node1").policies.heard.heard)
+        == MAX_PEER_CHANGES
+    )
     assert world.complaints("node1") == ["change-crowded"]
     world.advance(2 * DAY_MS)
     forged(world, node0, replace(true, nonce=b"\xff" * 32))
     assert world.heard("node1").change.nonce == b"\xff" * 32
-    assert len(world.node("node1").policies.heard.heard) == MAX_HEARD
+    assert len(world.node("node1").policies.heard.heard) == MAX_PEER_CHANGES
     world.restart("node1")
     assert world.heard("node1").change.nonce == b"\xff" * 32
 
@@ -189,16 +193,16 @@ def test_announcements_that_cannot_be_read_are_tried_once_each_and_count_too() -
     world.loosen()
     true, node0, coord = announced(world), world.identity("node0"), world.identity("coord").public
     counts = world.node("node1").complaints.counts
-    for _ in range(MAX_HEARD + 20):
+    for _ in range(MAX_PEER_CHANGES + 20):
         forged(world, node0, replace(true, nonce=b"\x01" * 32, text="schema: 9\n"))
-    assert counts == {(coord, "change-text"): MAX_HEARD + 20}
+    assert counts == {(coord, "change-text"): MAX_PEER_CHANGES + 20}
     forged(world, node0, replace(true, nonce=b"\x01" * 32))
     assert world.heard("node1").change.nonce == true.nonce, "an id that failed once is not read again"
     forged(world, node0, replace(true, nonce=b"\x02" * 32))
     assert world.heard("node1").change.nonce == b"\x02" * 32, "and keeps no other from being heard"
-    for number in range(MAX_HEARD):
+    for number in range(MAX_PEER_CHANGES):
         forged(world, node0, replace(true, nonce=number.to_bytes(32, "big"), old_text="schema: 9\n"))
-    assert counts[coord, "change-text"] == 2 * MAX_HEARD - 3 + 21
+    assert counts[coord, "change-text"] == 2 * MAX_PEER_CHANGES - 3 + 21
     assert counts[coord, "change-crowded"] == 3
     world.advance(2 * DAY_MS)
     forged(world, node0, replace(true, nonce=b"\x03" * 32))

@@ -8,7 +8,7 @@ from worlds.world import TestIdentity
 
 from cluster.messages.codec import Message, MessageSigner, open_inner
 from cluster.messages.kinds import Kind, PersonSays
-from cluster.node.people_replies import MAX_WORDS, PeopleReplies
+from cluster.node.people_replies import MAX_REPLIES, PeopleReplies
 
 ANN, BOB = TestIdentity("ann"), TestIdentity("bob")
 SPENDS = (b"\x01" * 32, b"\x02" * 32)
@@ -32,7 +32,7 @@ def kept(words: list[Word]) -> PeopleReplies:
     memory = PeopleReplies()
     for word in words:
         said = message(word)
-        if memory.is_news(said):
+        if memory.is_newer(said):
             memory.keep(said, word[2], UNTIL_MS, 0, PSBT_ID)
     return memory
 
@@ -74,9 +74,9 @@ def test_a_yes_ends_with_its_message_or_its_request() -> None:
 
 
 def test_a_full_memory_hears_one_no_more() -> None:
-    memory = kept([(0, 0, at, True) for at in range(1, MAX_WORDS + 1)])
-    assert not memory.is_news(message((0, 0, 999, True)))
-    assert memory.is_news(message((0, 0, 999, False)))
+    memory = kept([(0, 0, at, True) for at in range(1, MAX_REPLIES + 1)])
+    assert not memory.is_newer(message((0, 0, 999, True)))
+    assert memory.is_newer(message((0, 0, 999, False)))
     memory.keep(message((0, 0, 999, False)), 0, UNTIL_MS, 0, PSBT_ID)
-    assert not memory.is_news(message((0, 0, 9999, False)))
-    assert not memory.is_news(message((0, 0, 9999, True)))
+    assert not memory.is_newer(message((0, 0, 9999, False)))
+    assert not memory.is_newer(message((0, 0, 9999, True)))

@@ -16,7 +16,7 @@ from cluster.messages.codec import MessageSigner
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
-from cluster.records.freezes import FreezeHeard
+from cluster.records.freezes import FreezeReceived
 from cluster.records.journal import read
 from cluster.wallets.wallet import Wallet
 
@@ -38,9 +38,9 @@ def why(world: PolicedWorld, name: str, wallet: Wallet) -> str:
     return world.watch.judges[name].frozen(wallet.wallet_id)
 
 
-def held(world: PolicedWorld, name: str) -> list[FreezeHeard]:
+def held(world: PolicedWorld, name: str) -> list[FreezeReceived]:
     entries = (read(record) for record in world.seats[name].disk)
-    return [entry for entry in entries if isinstance(entry, FreezeHeard)]
+    return [entry for entry in entries if isinstance(entry, FreezeReceived)]
 
 
 def by_person(world: PolicedWorld, wallet: Wallet, ms: int = 72 * HOUR_MS) -> None:
