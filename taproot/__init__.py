@@ -4,8 +4,10 @@ A PSBT becomes a `Spend` and its `SigningTask`s, or a typed refusal; signatures 
 This package knows no policy, no shares and no network, and it is the only one that touches btclib and wally.
 """
 
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from taproot.backend import BackendMissing, require_c_backend
-from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
 from taproot.cosign import (
     Contribution,
     fill,
@@ -17,7 +19,6 @@ from taproot.cosign import (
     write_contributions,
     write_script_signatures,
 )
-from taproot.describe_psbt import PsbtFacts, inspect_psbt
 from taproot.descriptors import branch_scripts, check_own_descriptor, descriptor_scripts, same_wallet
 from taproot.final import finalise, finish, finish_transaction
 from taproot.framing import MAX_INPUTS, MAX_OUTPUTS, MAX_PSBT_BYTES
@@ -53,6 +54,10 @@ from taproot.spend import (
 from taproot.wallet import CHANGE, RECEIVE, Child, PublicWallet, wallet_chain_code
 from taproot.wallet_policy import WalletPolicy, wallet_policy
 from taproot.weights import most_input_weight
+
+if TYPE_CHECKING:
+    from taproot.build import DUST_SATS, Coin, Payment, build_psbt, least_sats, name_places
+    from taproot.describe_psbt import PsbtFacts, inspect_psbt
 
 __all__ = [
     "require_c_backend",
@@ -132,3 +137,17 @@ __all__ = [
     "script_to_address",
     "script_type",
 ]
+
+_LOADED_ON_USE = {
+    "build": ("DUST_SATS", "Coin", "Payment", "build_psbt", "least_sats", "name_places"),
+    "describe_psbt": ("PsbtFacts", "inspect_psbt"),
+}
+
+if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
+
+    def __getattr__(name: str) -> object:
+        """Import the code that builds or describes PSBTs on first use, because a signing node does neither."""
+        for module, names in _LOADED_ON_USE.items():
+            if name in names:
+                return getattr(import_module(f"{__name__}.{module}"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.admin.evidence import EvidenceHandler, Held
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Now, Question, Step
 from cluster.messages.kinds import NO_ID
@@ -43,6 +42,7 @@ from cluster.wallets.backup import backup_of
 from curve import blind
 
 if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
+    from cluster.admin.evidence import EvidenceHandler
     from cluster.judge.judgement import Judge
     from cluster.judge.policy_judge import PolicyJudge
     from cluster.node.node import Node
@@ -133,7 +133,10 @@ def serve_node(
             store = {"state_store": mirror.facts(party.store.height)}
             return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
 
-        others = {"evidence": _evidence_of_node(party, node).handle, **lending(sessions)}
+        others = {
+            "evidence": lambda request: _evidence_of_node(party, node).handle(request),
+            **lending(sessions),
+        }
         handler = answers(driver, admin, connections, others)
         where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
         started = Ready("node", party.config.name, roster.network, where, bool(policies_in_force(party)))
@@ -217,6 +220,7 @@ def _connected(
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
     """Return the handler that exports evidence from the node's records and wallets."""
+    from cluster.admin.evidence import EvidenceHandler, Held
 
     def held(wallet_id: bytes) -> Held | None:
         wallets = node.keygen.wallets

@@ -19,8 +19,8 @@ from cluster.storage.store import (
     SCHEMA_VERSION,
     connect,
     layout_is_ours,
-    pairing_server_is_ours,
     prepare,
+    record_table_is_ours,
 )
 from cluster.storage.witness import NOTE_BYTES, Witness
 
@@ -97,7 +97,7 @@ def _read(path: Path, connection: sqlite3.Connection, noted: Head) -> StoredChai
             f"{path}: has schema {version}, but this program audits schema {SCHEMA_VERSION}",
             code="unsupported-version",
         )
-    if not pairing_server_is_ours(connection):
+    if not record_table_is_ours(connection):
         return StoredChain((), noted, layout_is_ours=False)
     if connection.execute("PRAGMA quick_check(1)").fetchone()[0] != "ok":
         raise StateError(f"{path}: the database is damaged or in use", code="database-damaged")

@@ -386,7 +386,7 @@ def layout_is_ours(connection: sqlite3.Connection) -> bool:
     return {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")} == set(_LAYOUT)
 
 
-def pairing_server_is_ours(connection: sqlite3.Connection) -> bool:
+def record_table_is_ours(connection: sqlite3.Connection) -> bool:
     """Return True if the record table is unaltered and there is no other table or view. Triggers are ignored.
 
     Rows may be read only in that case. Otherwise a read could run an attacker's query, which might never

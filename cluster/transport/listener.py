@@ -88,7 +88,7 @@ class CoordinatorEndpoint:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._zap = ZapHandler(self._context, self._allowed)
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        self._admission = Admission(self._context, self._socket, "door")
+        self._admission = Admission(self._context, self._socket, "admission")
         try:
             self._listen(bind, secret_key, endpoint)
             self._waiting.extend(check_admission(self))

@@ -207,7 +207,7 @@ def test_a_leaf_in_words(text: str, plan: LeafPlan) -> None:
         ("a=", "write `NAME=MINISCRIPT`"),
         ("a=or_d(pk(home),pk(phone))", "write `NAME=MINISCRIPT`"),
         ("a=pk(bob)", "bob is no participant"),
-        ("a=multi_a(2,home,home)", "duplicate"),
+        ("a=multi_a(2,home,home)", "stands twice"),
         ("a=and_v(v:pk(home),older(0))", "older"),
         ("a=and_v(v:pk(home),older(65536))", "older"),
         ("a=and_v(v:pk(home),older(400d))", "older"),
