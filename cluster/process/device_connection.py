@@ -165,7 +165,7 @@ class _SharedLog:
         self._party = party
         self._since = time.monotonic()
         self._aside_until = 0.0
-        self._knocked_at = party.datadir.knocked_at()
+        self._contention = party.datadir.contention_stamp()
 
     def append(self, records: Sequence[Record]) -> None:
         """Commit records, first taking the lock again if it was released."""
@@ -180,8 +180,8 @@ class _SharedLog:
         now_s = time.monotonic()
         if self._party.left is None and now_s - self._since >= after_s:
             self._party.leave()
-            before, self._knocked_at = self._knocked_at, self._party.datadir.knocked_at()
-            self._aside_until = now_s + ASIDE_S if after_s and before != self._knocked_at else 0.0
+            before, self._contention = self._contention, self._party.datadir.contention_stamp()
+            self._aside_until = now_s + ASIDE_S if after_s and before != self._contention else 0.0
 
 
 class ClientConnection(_Connection):

@@ -55,6 +55,6 @@ def put_away(store: Store, needs: Needs) -> None:
     """Take a snapshot if one is due, after verifying the older records. Raise StateError if one was altered."""
     snapshot = store.snapshot
     if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):
-        store.rest.go_on(store.height)
+        store.rest.verify_next(store.height)
         new_snapshot = snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000)
         store.append([note(new_snapshot)])

@@ -40,7 +40,7 @@ def verify_rest(store: Store, on_fault: Callable[[str], object]) -> bool:
     if store.rest.is_done:
         return False
     try:
-        store.rest.go_on(VERIFIED_AT_ONCE)
+        store.rest.verify_next(VERIFIED_AT_ONCE)
     except StateError as fault:
         store.rest.give_up()
         on_fault(str(fault))

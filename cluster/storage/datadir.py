@@ -152,7 +152,7 @@ class DataDir:
             )
         check_private_directory(self.path)
 
-    def knocked_at(self) -> int:
+    def contention_stamp(self) -> int:
         """Return a number that changes whenever another process waits for the lock."""
         return self.lock_file.stat().st_mtime_ns
 

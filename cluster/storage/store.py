@@ -273,7 +273,7 @@ class Store:
     def _check_readable(self) -> None:
         self._check_usable()
         try:
-            self._known.go_on(self.height)
+            self._known.verify_next(self.height)
         except StateError as error:
             self._poison(error)
             raise

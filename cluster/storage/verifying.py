@@ -97,7 +97,7 @@ class Rest:
         """Skip the remaining records, once a fault has been found and reported."""
         self._head = self._upto
 
-    def go_on(self, count: int) -> None:
+    def verify_next(self, count: int) -> None:
         """Verify up to `count` more records. Raise StateError if one is altered or damaged."""
         if self.is_done:
             return
