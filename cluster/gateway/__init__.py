@@ -1,1 +1,1 @@
-"""The door for phones: letters and the joining table over WebSocket, and who tells their owners that they wait."""
+"""The coordinator's gateway for phones: signed messages and pairing over WebSocket, and push notifications."""

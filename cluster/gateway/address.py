@@ -1,4 +1,4 @@
-"""Where a door is, and how it is opened there: for the letters of phones, or for the table at which they join."""
+"""The gateway's listening address and options, used both by a running coordinator and by the pairing server."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.gateway.page import Page
-from cluster.gateway.server import OPEN_S, PAGE_S, Answer, GatewayServer, Talk, Tls
+from cluster.gateway.server import OPEN_S, PAGE_S, Answer, GatewayServer, Handler, Tls
 
 __all__ = ["GatewayAddress"]
 
 
 @dataclass(frozen=True, slots=True)
 class GatewayAddress:
-    """Where it listens and how; `page` only where it serves the page itself."""
+    """The gateway's address, TLS certificate and allowed origins. `page` is set only if it serves the phone app too."""
 
     host: str
     port: int
@@ -21,8 +21,8 @@ class GatewayAddress:
     origins: tuple[str, ...] = ()
     page: Page | None = None
 
-    def open(self, talks: Mapping[str, Talk]) -> GatewayServer:
-        """Open it for these; ConfigError when it cannot be."""
+    def open(self, handlers: Mapping[str, Handler]) -> GatewayServer:
+        """Start a server with one WebSocket handler for each path. Raise ConfigError if it cannot listen."""
 
         def get(path: str, headers: Mapping[str, str]) -> Answer | None:
             return None if self.page is None else self.page.get(path, headers)
@@ -30,14 +30,14 @@ class GatewayAddress:
         return GatewayServer(
             self.host,
             self.port,
-            talks=talks,
+            handlers=handlers,
             get=get,
             origins=self.origins,
             tls=self.tls,
-            patience_s=OPEN_S if self.page is None else PAGE_S,  # fetching a page takes longer
+            timeout_s=OPEN_S if self.page is None else PAGE_S,  # downloading the app takes longer
         )
 
     def url(self, port: int) -> str:
-        """Where it listens, as status and log show it."""
+        """Return the gateway's `ws://` or `wss://` URL, for status and log output."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{'ws' if self.tls is None else 'wss'}://{host}:{port}"

@@ -1,4 +1,4 @@
-"""Calls at the door: one question and one answer, on a connection of their own."""
+"""Request/response endpoints of the gateway. Each call uses its own WebSocket connection."""
 
 from __future__ import annotations
 
@@ -16,53 +16,57 @@ from cluster.joining.gateway import DONE, FLOODED, NOT_DONE
 __all__ = ["CallEndpoint"]
 
 AT_ONCE = 3
-"""So many calls of one member, or of all strangers together, are worked on at one path."""
+"""Maximum concurrent calls on one path, for each roster member and for all unauthenticated callers together."""
 
 PAUSE_S = 0.1
-"""So long an answered call keeps its place: it may have cost a write to the disk."""
+"""Seconds for which a finished call still counts against that limit, because it may have cost a disk write."""
 
 
 class CallEndpoint:
-    """Answers each call in a thread, as a disk or the wallet may be slow."""
+    """A WebSocket handler that answers one request in a separate thread, because the disk or the wallet may be slow."""
 
     def __init__(self, members: Members | None, answer: Callable[[bytes, bytes], bytes]) -> None:
-        """`answer` gets who calls and the question, and may raise a ClusterError; no `members`: anybody may call."""
+        """Create the endpoint.
+
+        `answer` takes the caller's identity key and the request, and may raise ClusterError. If `members` is
+        None, callers are not authenticated.
+        """
         self._members, self._answer = members, answer
         self._open = Counter[bytes]()
 
     async def __call__(self, connection: Connection) -> None:
-        """One call. The porch bounds strangers who have not asked yet; members have left it, and are bounded here."""
-        who, question = b"", None
+        """Serve one call. The listener limits unauthenticated connections, and `AT_ONCE` limits calls in progress."""
+        caller, request = b"", None
         if self._members is None:
-            question = await connection.receive(ANSWER_S)
-        elif not (who := await self._members.admit(connection)):
+            request = await connection.receive(ANSWER_S)
+        elif not (caller := await self._members.admit(connection)):
             return
-        if self._open[who] >= AT_ONCE:
+        if self._open[caller] >= AT_ONCE:
             await connection.end(FLOODED, "later")
             return
-        self._open[who] += 1
+        self._open[caller] += 1
         try:
-            question = await connection.receive(ANSWER_S) if question is None else question
-            asked = question.encode() if isinstance(question, str) else question
-            await connection.send(await self._answered(who, asked), SEND_S)
+            request = await connection.receive(ANSWER_S) if request is None else request
+            payload = request.encode() if isinstance(request, str) else request
+            await connection.send(await self._reply_in_thread(caller, payload), SEND_S)
             await asyncio.sleep(PAUSE_S)
         finally:
-            self._open[who] -= 1
+            self._open[caller] -= 1
 
-    def _answered(self, who: bytes, question: bytes) -> asyncio.Future[bytes]:
-        """Not in the loop's own pool: a process that is told to stop would wait for that."""
+    def _reply_in_thread(self, caller: bytes, request: bytes) -> asyncio.Future[bytes]:
+        """Compute the reply in a daemon thread. The loop's own executor would delay the exit of the process."""
         loop = asyncio.get_running_loop()
-        found: asyncio.Future[bytes] = loop.create_future()
+        future: asyncio.Future[bytes] = loop.create_future()
 
         def work() -> None:
-            said = NOT_DONE + b"this went wrong at the door"
+            reply = NOT_DONE + b"internal error in the gateway"
             try:
-                said = DONE + self._answer(who, question)
+                reply = DONE + self._answer(caller, request)
             except ClusterError as error:
-                said = NOT_DONE + str(error).encode()
+                reply = NOT_DONE + str(error).encode()
             finally:
-                with suppress(RuntimeError):  # the door has closed
-                    loop.call_soon_threadsafe(found.set_result, said)
+                with suppress(RuntimeError):  # the gateway has closed
+                    loop.call_soon_threadsafe(future.set_result, reply)
 
         Thread(target=work, daemon=True).start()
-        return found
+        return future

@@ -1,7 +1,8 @@
-"""The phones that are on the line: between the door's thread, which speaks WebSocket, and the coordinator's loop.
+"""Message queues between the gateway's WebSocket thread and the coordinator's loop.
 
-Neither ever waits for the other. Each phone has a bounded queue both ways: who sends more is not read until there is
-room, and a letter to one that does not read is refused here, as the ordinary line refuses it.
+Neither side blocks the other. Each phone has a bounded queue in each direction. A phone whose inbound queue is
+full is not read until the queue drains. A message for a phone whose outbound queue is full is dropped, as on
+the main transport.
 """
 
 from __future__ import annotations
@@ -19,21 +20,21 @@ from cluster.transport.connector import RECEIVE_AT_ONCE
 
 __all__ = ["PhoneConnection", "PhoneConnections"]
 
-MOST_MESSAGES = 64
-"""So many letters wait at most in each direction of one line."""
+MAX_QUEUED_MESSAGES = 64
+"""Maximum number of queued messages in each direction of one connection."""
 
-MOST_BYTES = 8 * 1024 * 1024
-"""And so many bytes."""
+MAX_QUEUED_BYTES = 8 * 1024 * 1024
+"""Maximum number of queued bytes in each direction of one connection."""
 
 
 class PhoneConnection:
-    """One phone's connection: what came over it, and what is to leave."""
+    """The inbound and outbound queues of one phone's connection."""
 
     __slots__ = (
         "arrived",
         "arrived_bytes",
         "has_messages",
-        "has_room",
+        "has_space",
         "hang_up",
         "identity",
         "leaving",
@@ -43,7 +44,7 @@ class PhoneConnection:
     )
 
     def __init__(self, identity: bytes, hang_up: Callable[[], None]) -> None:
-        """`hang_up` ends it; to be called in the door's thread."""
+        """Create empty queues. `hang_up` closes the connection, and must be called in the gateway's thread."""
         self.identity = identity
         self.hang_up = hang_up
         self.loop = asyncio.get_running_loop()
@@ -51,126 +52,140 @@ class PhoneConnection:
         self.arrived_bytes = 0
         self.leaving: deque[bytes] = deque()
         self.leaving_bytes = 0
-        self.has_messages, self.has_room = asyncio.Event(), asyncio.Event()
-        self.has_room.set()
+        self.has_messages, self.has_space = asyncio.Event(), asyncio.Event()
+        self.has_space.set()
         self.shown: set[bytes] = set()
 
     @property
     def is_full(self) -> bool:
-        """Whether no more is read until the coordinator has taken some of it."""
-        return len(self.arrived) >= MOST_MESSAGES or self.arrived_bytes >= MOST_BYTES
+        """True if the inbound queue is full, so that reading pauses until the coordinator takes messages from it."""
+        return len(self.arrived) >= MAX_QUEUED_MESSAGES or self.arrived_bytes >= MAX_QUEUED_BYTES
 
-    def tell(self, event: asyncio.Event) -> None:
-        """Set one of its events from the coordinator's thread; harmless when the door has closed."""
+    def set_event(self, event: asyncio.Event) -> None:
+        """Set one of this connection's events from the coordinator's thread. Do nothing if the gateway has closed."""
         with suppress(RuntimeError):
             self.loop.call_soon_threadsafe(event.set)
 
 
 class PhoneConnections:
-    """All phones on the line, one connection each: the driver's side is that of `cluster.transport.Links`."""
+    """All connected phones, with one connection each. The coordinator uses it like `cluster.transport.Links`."""
 
     def __init__(self) -> None:
         self._lock = Lock()
-        self._of: dict[bytes, PhoneConnection] = {}
+        self._by_identity: dict[bytes, PhoneConnection] = {}
         self._reader, self._writer = socket.socketpair()
         self._reader.setblocking(False)
         self._writer.setblocking(False)
 
-    # The coordinator's side.
+    # Called in the coordinator's thread.
 
     def pollables(self) -> tuple[int, ...]:
-        """What to poll for reading."""
+        """Return the file descriptors that become readable when a message arrives."""
         return (self._reader.fileno(),)
 
     def receive(self) -> list[Arrived]:
-        """What has come, without waiting; of each phone its share, so that none keeps the others back."""
+        """Return queued messages without blocking. Each phone gets an equal share, so that none can starve the
+        others.
+        """
         with suppress(BlockingIOError):
-            self._reader.recv(MOST_MESSAGES)
-        taken = []
+            self._reader.recv(MAX_QUEUED_MESSAGES)
+        messages = []
         with self._lock:
-            share = max(1, RECEIVE_AT_ONCE // max(1, len(self._of)))
-            for line in self._of.values():
-                was_full = line.is_full
-                for _ in range(min(share, len(line.arrived))):
-                    data = line.arrived.popleft()
-                    line.arrived_bytes -= len(data)
-                    taken.append(Arrived(line.identity, data[SIGNATURE_BYTES:], data[:SIGNATURE_BYTES]))
+            share = max(1, RECEIVE_AT_ONCE // max(1, len(self._by_identity)))
+            for connection in self._by_identity.values():
+                was_full = connection.is_full
+                for _ in range(min(share, len(connection.arrived))):
+                    data = connection.arrived.popleft()
+                    connection.arrived_bytes -= len(data)
+                    messages.append(
+                        Arrived(connection.identity, data[SIGNATURE_BYTES:], data[:SIGNATURE_BYTES])
+                    )
                 if was_full:
-                    line.tell(line.has_room)
-            if any(line.arrived for line in self._of.values()):
+                    connection.set_event(connection.has_space)
+            if any(connection.arrived for connection in self._by_identity.values()):
                 self._wake()
-        return taken
+        return messages
 
     def send(self, addressee: bytes, message: bytes, signature: bytes) -> bool:
-        """Hand over without waiting; False if that phone is not on the line, or does not read."""
+        """Queue a message without blocking. Return False if the phone is not connected or its queue is full."""
         size = len(message) + SIGNATURE_BYTES
         with self._lock:
-            line = self._of.get(addressee)
-            if line is None or len(line.leaving) >= MOST_MESSAGES or line.leaving_bytes + size > MOST_BYTES:
+            connection = self._by_identity.get(addressee)
+            if (
+                connection is None
+                or len(connection.leaving) >= MAX_QUEUED_MESSAGES
+                or connection.leaving_bytes + size > MAX_QUEUED_BYTES
+            ):
                 return False
-            line.leaving.append(signature + message)
-            line.leaving_bytes += size
-        line.tell(line.has_messages)
+            connection.leaving.append(signature + message)
+            connection.leaving_bytes += size
+        connection.set_event(connection.has_messages)
         return True
 
     def show(self, phone: bytes, messages: Sequence[SignedMessage]) -> None:
-        """Send those of these that its connection has not had; a few at a time, to leave room for its own letters."""
-        line = self._of.get(phone)
-        if line is None:
+        """Send the messages that this connection has not yet received.
+
+        They fill at most a quarter of the queue, which leaves space for messages addressed to the phone.
+        """
+        connection = self._by_identity.get(phone)
+        if connection is None:
             return
-        line.shown &= {one.signature for one in messages}
-        for one in messages:
-            is_due = one.signature not in line.shown and len(line.leaving) < MOST_MESSAGES // 4
-            if is_due and self.send(phone, one.letter, one.signature):
-                line.shown.add(one.signature)
+        connection.shown &= {message.signature for message in messages}
+        for message in messages:
+            is_due = (
+                message.signature not in connection.shown
+                and len(connection.leaving) < MAX_QUEUED_MESSAGES // 4
+            )
+            if is_due and self.send(phone, message.letter, message.signature):
+                connection.shown.add(message.signature)
 
     def present(self) -> frozenset[bytes]:
-        """The phones (identity keys) that are on the line."""
+        """Return the identity keys of the connected phones."""
         with self._lock:
-            return frozenset(self._of)
+            return frozenset(self._by_identity)
 
     def close(self) -> None:
-        """Once the door's thread has ended."""
+        """Close the wake-up sockets. Call this after the gateway's thread has ended."""
         self._reader.close()
         self._writer.close()
 
-    # The door's side.
+    # Called in the gateway's thread.
 
-    def begin(self, line: PhoneConnection) -> None:
-        """A phone has shown who it is. Its newest connection wins: an older one may be dead without a word."""
+    def begin(self, connection: PhoneConnection) -> None:
+        """Register an authenticated connection, and close the phone's older one, which may have died silently."""
         with self._lock:
-            older = self._of.get(line.identity)
-            self._of[line.identity] = line
+            older = self._by_identity.get(connection.identity)
+            self._by_identity[connection.identity] = connection
         if older is not None:
             older.hang_up()
 
-    def end(self, line: PhoneConnection) -> None:
-        """Its connection has ended."""
+    def end(self, connection: PhoneConnection) -> None:
+        """Unregister a connection that has closed."""
         with self._lock:
-            if self._of.get(line.identity) is line:
-                del self._of[line.identity]
+            if self._by_identity.get(connection.identity) is connection:
+                del self._by_identity[connection.identity]
 
-    async def bring(self, line: PhoneConnection, data: bytes) -> None:
-        """A signature and a letter have come: hand them on, once there is room."""
-        await line.has_room.wait()
+    async def enqueue(self, connection: PhoneConnection, data: bytes) -> None:
+        """Queue an inbound signature and message for the coordinator, waiting until the queue has space."""
+        await connection.has_space.wait()
         with self._lock:
-            line.arrived.append(data)
-            line.arrived_bytes += len(data)
-            if line.is_full:
-                line.has_room.clear()
+            connection.arrived.append(data)
+            connection.arrived_bytes += len(data)
+            if connection.is_full:
+                connection.has_space.clear()
             self._wake()
 
-    async def next_of(self, line: PhoneConnection) -> bytes:
-        """What is to leave next, once there is anything."""
+    async def next_outbound(self, connection: PhoneConnection) -> bytes:
+        """Wait for the connection's next outbound message and return it."""
         while True:
             with self._lock:
-                if line.leaving:
-                    data = line.leaving.popleft()
-                    line.leaving_bytes -= len(data)
+                if connection.leaving:
+                    data = connection.leaving.popleft()
+                    connection.leaving_bytes -= len(data)
                     return data
-                line.has_messages.clear()
-            await line.has_messages.wait()
+                connection.has_messages.clear()
+            await connection.has_messages.wait()
 
     def _wake(self) -> None:
-        with suppress(BlockingIOError):  # it is awake already
+        with suppress(BlockingIOError):  # a wake-up is already pending
             self._writer.send(b"!")

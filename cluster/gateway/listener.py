@@ -1,7 +1,7 @@
-"""Where strangers stand until the door knows them: a listening socket that lets only so many wait.
+"""A listening socket that limits the number and the rate of unauthenticated connections.
 
-It counts from the first packet on, before TLS and HTTP, so that nobody fills memory or uses up the descriptors that
-the ordinary line needs (`cluster.transport.admission`).
+The limits apply from `accept` on, before TLS and HTTP, so that an attacker cannot exhaust memory or the file
+descriptors that the main transport needs (see `cluster.transport.admission`).
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ __all__ = ["Listener"]
 BACKLOG = 128
 
 PER_SECOND, AT_ONCE = 50.0, 256.0
-"""So many connections one network address may open: each costs half a millisecond, which others wait for."""
+"""Rate and burst of new connections from one network. Each costs half a millisecond of the gateway's thread."""
 
-MOST_NETWORKS = 4_096
-"""Of so many addresses is known how many they opened lately."""
+MAX_NETWORKS = 4_096
+"""Maximum number of networks whose connection rate is tracked."""
 
 
 class Listener(socket.socket):
-    """Listens; everything here happens in the door's own thread."""
+    """The gateway's listening socket. Use it only in the gateway's thread."""
 
     def __init__(self, host: str, port: int) -> None:
-        """ConfigError when it cannot listen there."""
+        """Bind and listen. Raise ConfigError if that fails."""
         super().__init__(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
-        self._strangers = Waiting()
+        self._unauthenticated = Waiting()
         self._opened: dict[str, Bucket] = {}
         self.turned_away = 0
         try:
@@ -42,50 +42,55 @@ class Listener(socket.socket):
         except OSError as error:
             self.close()
             reason = (error.strerror or "").lower()
-            raise ConfigError(f"the door cannot listen at {host}:{port}: {reason}") from None
+            raise ConfigError(
+                f"the gateway cannot listen on {host}:{port}: {reason}", code="cannot-listen"
+            ) from None
         self.setblocking(False)
 
     def accept(self) -> tuple[socket.socket, object]:
-        """Let one more in, and show the door to another where too many stand; ConnectionAbortedError: to this one."""
+        """Accept a connection, and drop an unauthenticated one if there are too many.
+
+        Raise ConnectionAbortedError if the caller's network exceeds its connection rate.
+        """
         connection, address = super().accept()
         network = network_of(connection.fileno()) or ""
-        if self._is_too_quick(network):
+        if self._exceeds_rate(network):
             self.turned_away += 1
             connection.close()
             raise ConnectionAbortedError
-        guest = _Guest(connection, self._strangers.discard)
-        self._strangers.add(guest.fileno(), network)
-        surplus = self._strangers.surplus()
+        tracked = _TrackedSocket(connection, self._unauthenticated.discard)
+        self._unauthenticated.add(tracked.fileno(), network)
+        surplus = self._unauthenticated.surplus()
         if surplus is not None:
             self.turned_away += 1
             hang_up(surplus)
-        return guest, address
+        return tracked, address
 
-    def _is_too_quick(self, network: str) -> bool:
+    def _exceeds_rate(self, network: str) -> bool:
         now = time.monotonic()
         bucket = self._opened.pop(network, None) or Bucket(PER_SECOND, AT_ONCE, now)
-        self._opened[network] = bucket  # the newest last
-        while len(self._opened) > MOST_NETWORKS:
+        self._opened[network] = bucket  # the most recently used is last
+        while len(self._opened) > MAX_NETWORKS:
             del self._opened[next(iter(self._opened))]
         if bucket.refill(now) < 1:
             return True
         bucket.spend(1)
         return False
 
-    def know(self, descriptor: int) -> None:
-        """The caller on this connection has shown who they are: it stays."""
-        self._strangers.discard(descriptor)
+    def mark_authenticated(self, descriptor: int) -> None:
+        """Mark a connection as authenticated, so that it is never dropped to admit another."""
+        self._unauthenticated.discard(descriptor)
 
 
-class _Guest(socket.socket):
-    """A connection that says when it ends: its descriptor may be another's the next moment."""
+class _TrackedSocket(socket.socket):
+    """A socket that reports when it closes, because its descriptor number may be reused at once."""
 
-    def __init__(self, connection: socket.socket, gone: Callable[[int], None]) -> None:
+    def __init__(self, connection: socket.socket, on_close: Callable[[int], None]) -> None:
         super().__init__(connection.family, connection.type, connection.proto, fileno=connection.detach())
-        self._gone = gone
+        self._on_close = on_close
 
     def close(self) -> None:
-        """Close it; harmless twice."""
+        """Close the socket. Calling this twice is safe."""
         with suppress(OSError):
-            self._gone(self.fileno())
+            self._on_close(self.fileno())
         super().close()

@@ -1,4 +1,4 @@
-"""`/letters`: a phone shows who it is, and speaks the same signed letters as every other device."""
+"""The `/letters` endpoint: a phone authenticates, then exchanges the same signed messages as any other device."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ from cluster.transport import SIGNATURE_BYTES, Allowance, AllowSet
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, PeerBuckets
 from cluster.transport.listener import FLOODER_WAITS_S
 
-__all__ = ["Counted", "MessageEndpoint", "Members"]
+__all__ = ["Counters", "MessageEndpoint", "Members"]
 
 ANSWER_S = 15.0
-"""So long a phone has to show who it is."""
+"""Seconds that a phone has to answer the authentication challenge."""
 
 SEND_S = 30.0
-"""So long one letter may take to leave; then nobody reads there."""
+"""Seconds that sending one message may take before the connection counts as stalled."""
 
 TEXT = 1003
-"""WebSocket's own code for a message of the wrong sort."""
+"""The WebSocket close code for an unsupported data type."""
 
 
 @dataclass(slots=True)
-class Counted:
-    """What came to the door, and why some of it was turned away."""
+class Counters:
+    """The gateway's counters: messages accepted, and messages or callers rejected, by reason."""
 
     received: int = 0
     malformed: int = 0
@@ -44,91 +44,98 @@ class Counted:
 
 
 class Members:
-    """Who may come in: the identity keys of a roster, each for as long as it does not flood."""
+    """Authenticates callers by the roster's identity keys. A member that floods the gateway is locked out for a
+    time.
+    """
 
     def __init__(self, coordinator: bytes, names: Mapping[bytes, str]) -> None:
-        """`coordinator` is the identity key whose door this is; `names` has everybody who may come in."""
-        self.counted = Counted()
+        """Admit the identity keys in `names`. `coordinator` is the identity key of this gateway's coordinator."""
+        self.counters = Counters()
         self.allowed = AllowSet(names)
         self._coordinator = coordinator
 
     async def admit(self, connection: Connection) -> bytes:
-        """Challenge the caller; their identity key, or b"" after hanging up."""
+        """Challenge the caller and return its identity key. On failure, close the connection and return b""."""
         challenge = os.urandom(CHALLENGE_BYTES)
         await connection.send(challenge, ANSWER_S)
         answer = await connection.receive(ANSWER_S)
         identity = who_answered(answer, challenge, self._coordinator) if isinstance(answer, bytes) else b""
         if identity not in self.allowed:
-            self.counted.strangers += 1
+            self.counters.strangers += 1
             await connection.end(NOT_KNOWN, "this cluster does not know this device")
             return b""
         if self.allowed.is_put_off(identity):
             await connection.end(FLOODED, "later")
             return b""
-        connection.know()
+        connection.mark_authenticated()
         return identity
 
 
 class MessageEndpoint:
-    """Carries the letters of phones, within what each may send."""
+    """A WebSocket handler that relays phones' messages, within each phone's rate limit."""
 
     def __init__(
         self,
         members: Members,
-        lines: PhoneConnections,
+        connections: PhoneConnections,
         *,
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._members, self._lines = members, lines
+        self._members, self._connections = members, connections
         self._allowance, self._clock = allowance, clock
         self._buckets: dict[bytes, PeerBuckets] = {}
 
     async def __call__(self, connection: Connection) -> None:
-        """One phone, until it hangs up."""
+        """Serve one phone until its connection closes."""
         identity = await self._members.admit(connection)
         if not identity:
             return
         replaced = asyncio.Event()
-        line = PhoneConnection(identity, replaced.set)
-        self._lines.begin(line)
-        acts = [
-            asyncio.create_task(act)
-            for act in (self._inwards(connection, line), self._outwards(connection, line), replaced.wait())
+        queues = PhoneConnection(identity, replaced.set)
+        self._connections.begin(queues)
+        tasks = [
+            asyncio.create_task(task)
+            for task in (
+                self._receive_loop(connection, queues),
+                self._send_loop(connection, queues),
+                replaced.wait(),
+            )
         ]
         try:
-            await asyncio.wait(acts, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            self._lines.end(line)
-            for act in acts:
-                act.cancel()
+            self._connections.end(queues)
+            for task in tasks:
+                task.cancel()
         if replaced.is_set():
-            await connection.end(REPLACED, "this device is on another line now")
-        for result in await asyncio.gather(*acts, return_exceptions=True):
-            if isinstance(result, Exception):  # a line that ended, most often; and no cancelled act
+            await connection.end(REPLACED, "this device has opened a newer connection")
+        for result in await asyncio.gather(*tasks, return_exceptions=True):
+            # usually a closed connection; a cancelled task is not an Exception
+            if isinstance(result, Exception):
                 raise result
 
-    async def _outwards(self, connection: Connection, line: PhoneConnection) -> None:
+    async def _send_loop(self, connection: Connection, queues: PhoneConnection) -> None:
         while True:
-            await connection.send(await self._lines.next_of(line), SEND_S)
+            await connection.send(await self._connections.next_outbound(queues), SEND_S)
 
-    async def _inwards(self, connection: Connection, line: PhoneConnection) -> None:
-        counted = self._members.counted
-        buckets = self._buckets.setdefault(line.identity, PeerBuckets(self._allowance, self._clock()))
+    async def _receive_loop(self, connection: Connection, queues: PhoneConnection) -> None:
+        counters = self._members.counters
+        buckets = self._buckets.setdefault(queues.identity, PeerBuckets(self._allowance, self._clock()))
         while True:
             data = await connection.receive(None)
             if not buckets.admit(len(data), self._clock()):
-                counted.flooded += 1
+                counters.flooded += 1
                 if buckets.floods:
-                    self._members.allowed.put_off(line.identity, FLOODER_WAITS_S)
-                    await connection.end(FLOODED, "too much")
+                    self._members.allowed.put_off(queues.identity, FLOODER_WAITS_S)
+                    await connection.end(FLOODED, "rate limit exceeded")
                     return
             elif isinstance(data, str):
-                counted.malformed += 1
-                await connection.end(TEXT, "letters are binary")
+                counters.malformed += 1
+                await connection.end(TEXT, "messages must be binary")
                 return
             elif len(data) <= SIGNATURE_BYTES:
-                counted.malformed += 1
+                counters.malformed += 1
             else:
-                counted.received += 1
-                await self._lines.bring(line, data)
+                counters.received += 1
+                await self._connections.enqueue(queues, data)

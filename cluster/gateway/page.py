@@ -1,4 +1,4 @@
-"""The page's files, as the door itself serves them on networks for trying."""
+"""Serve the phone app's files from the gateway itself. This is allowed on test networks only."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from cluster.gateway.server import Answer
 
 __all__ = ["Page"]
 
-_KINDS = {
+_CONTENT_TYPES = {
     ".css": "text/css; charset=utf-8",
     ".html": "text/html; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
@@ -25,7 +25,7 @@ _KINDS = {
 
 _HEADERS = {
     "Cache-Control": "no-cache",
-    "Content-Security-Policy": "frame-ancestors 'none'",  # the rest stands in the page, for any other server
+    "Content-Security-Policy": "frame-ancestors 'none'",  # the other directives are in the HTML
     "Cross-Origin-Opener-Policy": "same-origin",
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
@@ -33,24 +33,29 @@ _HEADERS = {
 
 
 class Page:
-    """The files of one folder, by the paths that a browser asks for; no other path leads anywhere."""
+    """The files of one directory, by URL path. Only files that exist at start-up are served."""
 
     def __init__(self, folder: Path) -> None:
-        """ConfigError when no page is there."""
+        """Index the directory. Raise ConfigError if it has no `index.html`."""
         self._files = {
             f"/{path.relative_to(folder).as_posix()}": path for path in folder.rglob("*") if path.is_file()
         }
         if "/index.html" not in self._files:
-            raise ConfigError(f"{folder}: no page is here")
+            raise ConfigError(
+                f"{folder}: the phone app is not here (no index.html)", code="phone-app-missing"
+            )
         self._files["/"] = self._files["/index.html"]
 
     def get(self, path: str, headers: Mapping[str, str]) -> Answer | None:
-        """A file, packed where it lies there so and the browser takes it; None where there is none."""
+        """Return the file at `path`, or None. Use its `.gz` copy if there is one and the browser accepts gzip."""
         file = self._files.get(path)
         if file is None:
             return None
-        found = {"Content-Type": _KINDS.get(file.suffix, "application/octet-stream"), **_HEADERS}
-        packed = self._files.get(f"/{file.name}.gz" if path == "/" else f"{path}.gz")
-        if packed is not None and "gzip" in headers.get("Accept-Encoding", ""):
-            file, found["Content-Encoding"] = packed, "gzip"
-        return Answer(file.read_bytes(), found)
+        response_headers = {
+            "Content-Type": _CONTENT_TYPES.get(file.suffix, "application/octet-stream"),
+            **_HEADERS,
+        }
+        compressed = self._files.get(f"/{file.name}.gz" if path == "/" else f"{path}.gz")
+        if compressed is not None and "gzip" in headers.get("Accept-Encoding", ""):
+            file, response_headers["Content-Encoding"] = compressed, "gzip"
+        return Answer(file.read_bytes(), response_headers)

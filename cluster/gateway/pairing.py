@@ -1,6 +1,7 @@
-"""`/table`: a phone meets the other devices there, while `assent start` waits for them.
+"""The `/table` endpoint: a phone pairs with the other devices while `assent start` waits for them.
 
-It is not known yet, so nobody here ever counts as known: who has the invitation may speak, sealed under its secret.
+The phone is not in a roster yet, so its connection stays under the limits for unauthenticated callers. Messages
+are encrypted and authenticated with the invitation's secret.
 """
 
 from __future__ import annotations
@@ -15,24 +16,24 @@ from cluster.keys.sealed import NONCE_BYTES
 __all__ = ["PairingEndpoint"]
 
 IDLE_S = 60.0
-"""A phone at the table asks every moment; one that is silent for so long dials again."""
+"""Seconds of silence after which a connection is closed. A pairing phone polls constantly, and reconnects."""
 
 SEND_S = 30.0
 
 
 class PairingEndpoint:
-    """Answers the phones of one invitation."""
+    """A WebSocket handler for the phones that hold one invitation."""
 
     def __init__(self, secret: bytes, receive: Callable[[bytes], bytes]) -> None:
-        """`hear` takes one message and gives the answer; it is called in the door's thread."""
+        """Use the invitation's `secret`. `receive` returns the reply to a message, and runs in the gateway's thread."""
         self._seal, self._receive = PairingSeal(secret), receive
 
     async def __call__(self, connection: Connection) -> None:
-        """One phone: one question, one answer, until it hangs up."""
+        """Answer one phone's messages, one at a time, until its connection closes."""
         while True:
             sealed = await connection.receive(IDLE_S)
             message = self._seal.read_question(sealed) if isinstance(sealed, bytes) else None
             if message is None:
-                await connection.end(NOT_KNOWN, "this invitation is not good here")
+                await connection.end(NOT_KNOWN, "this invitation is not valid here")
                 return
             await connection.send(self._seal.answer(self._receive(message), os.urandom(NONCE_BYTES)), SEND_S)

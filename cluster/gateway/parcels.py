@@ -1,4 +1,7 @@
-"""What phones leave at the door for the day when their storage is gone. It is sealed, and nothing here can open it."""
+"""Encrypted backups (parcels) that phones store at the gateway in case they lose their own storage.
+
+The gateway cannot decrypt them.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +18,10 @@ __all__ = ["Parcels"]
 
 
 class Parcels:
-    """A file for each phone: a random ticket, then the parcel.
+    """One file for each phone, holding a random ticket followed by the parcel.
 
-    Only this machine's owner can read a ticket. So a passkey that was stolen from an account fetches nothing.
+    Fetching a parcel requires its ticket, which only this machine's owner can read. A passkey stolen from a
+    cloud account is therefore not enough.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -25,26 +29,30 @@ class Parcels:
         self._lock = Lock()
 
     def keep(self, phone: str, parcel: bytes) -> bytes:
-        """Write a phone's parcel (by its name in the roster); a changed one gets a new ticket."""
+        """Store the parcel of the phone with this roster name. A changed parcel gets a new ticket."""
         if len(parcel) > MAX_FILE_BYTES - TICKET_BYTES:
-            raise StateError("this is too much to keep: save each wallet's backup instead")
+            raise StateError(
+                "the backup is too large for the gateway to store; save each wallet's backup instead",
+                code="backup-too-large",
+            )
         with self._lock:
             if self._read(phone)[TICKET_BYTES:] != parcel:
                 write_private(self._file(phone), os.urandom(TICKET_BYTES) + parcel)
         return b""
 
     def tickets(self) -> dict[str, bytes]:
-        """What fetches each phone's parcel, by the phone's name."""
+        """Return the ticket of each stored parcel, by phone name."""
         names = sorted(file.stem.removeprefix("phone-") for file in self._folder.glob("phone-*.parcel"))
         return {name: self._read(name)[:TICKET_BYTES] for name in names}
 
     def give(self, ticket: bytes) -> bytes:
-        """The parcel of a ticket; StateError where there is none."""
-        for phone, known in self.tickets().items():
-            if hmac.compare_digest(known, ticket):
+        """Return the parcel that `ticket` belongs to. Raise StateError if there is none."""
+        for phone, stored in self.tickets().items():
+            if hmac.compare_digest(stored, ticket):
                 return self._read(phone)[TICKET_BYTES:]
         raise StateError(
-            "this link has grown old: `assent phone link NAME` on the first device shows a new one"
+            "this link has expired; run `assent phone link NAME` on the first device for a new one",
+            code="link-expired",
         )
 
     def _file(self, phone: str) -> Path:

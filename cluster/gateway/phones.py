@@ -1,4 +1,4 @@
-"""The phones of a running coordinator: one more set of connections beside the ordinary ones."""
+"""The gateway of a running coordinator: its phone connections, in addition to those of the main transport."""
 
 from __future__ import annotations
 
@@ -20,30 +20,30 @@ __all__ = ["Phones"]
 
 
 class Phones:
-    """An open door, as `cluster.transport.Links` has it."""
+    """A running gateway, with the interface of `cluster.transport.Links`."""
 
     def __init__(
         self,
-        place: GatewayAddress,
+        address: GatewayAddress,
         coordinator: bytes,
         names: Mapping[bytes, str],
         push: Push,
         parcels: Parcels,
         phone_request: Callable[[bytes], bytes],
     ) -> None:
-        """Listen, and let in whom `names` has by their identity keys; ConfigError when it cannot listen there.
+        """Start listening, and admit the identity keys in `names`. Raise ConfigError if listening fails.
 
-        `errand` takes a question to this device's wallet, and brings its answer.
+        `phone_request` forwards a phone's request to this device's wallet and returns the reply.
         """
         self._names, self._push = dict(names), push
-        self._lines = PhoneConnections()
+        self._connections = PhoneConnections()
         self._members = Members(coordinator, names)
         try:
-            self._server = place.open(
+            self._server = address.open(
                 {
-                    "/letters": MessageEndpoint(self._members, self._lines),
+                    "/letters": MessageEndpoint(self._members, self._connections),
                     "/push": CallEndpoint(self._members, push.answer),
-                    "/wallet": CallEndpoint(self._members, lambda _, question: phone_request(question)),
+                    "/wallet": CallEndpoint(self._members, lambda _, request: phone_request(request)),
                     "/keep": CallEndpoint(
                         self._members, lambda phone, parcel: parcels.keep(names[phone], parcel)
                     ),
@@ -51,34 +51,34 @@ class Phones:
                 }
             )
         except BaseException:
-            self._lines.close()
+            self._connections.close()
             raise
-        self.where = place.url(self._server.port)
+        self.where = address.url(self._server.port)
 
     def pollables(self) -> tuple[int, ...]:
-        """What to poll for reading."""
-        return self._lines.pollables()
+        """Return the file descriptors that become readable when a message arrives."""
+        return self._connections.pollables()
 
     def receive(self) -> list[Arrived]:
-        """What phones have said."""
-        return self._lines.receive()
+        """Return the messages that phones have sent, without blocking."""
+        return self._connections.receive()
 
     def send(self, addressee: bytes, message: bytes, signature: bytes) -> bool:
-        """Send to a phone; False if it is not on the line."""
-        return self._lines.send(addressee, message, signature)
+        """Queue a message for a phone. Return False if the phone is not connected or its queue is full."""
+        return self._connections.send(addressee, message, signature)
 
     def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Give each phone on the line copies of what others said, for its screen."""
-        for phone in self._lines.present():
-            self._lines.show(phone, messages_for(phone))
+        """Send each connected phone copies of other parties' messages, for display."""
+        for phone in self._connections.present():
+            self._connections.show(phone, messages_for(phone))
 
     def facts(self) -> dict[str, object]:
-        """What `assent status` shows of it."""
-        counted = self._members.counted
+        """Return the gateway's state and counters for `assent status`."""
+        counters = self._members.counters
         return {
             "where": self.where,
-            "phones": sorted(self._names[identity] for identity in self._lines.present()),
-            "letters": {one.name: getattr(counted, one.name) for one in fields(counted)},
+            "phones": sorted(self._names[identity] for identity in self._connections.present()),
+            "letters": {counter.name: getattr(counters, counter.name) for counter in fields(counters)},
             "turned_away": self._server.listener.turned_away,
             "faults": self._server.faults,
             "push_failures": {
@@ -87,9 +87,9 @@ class Phones:
         }
 
     def close(self) -> None:
-        """Hang up on all of them."""
+        """Stop the server and close all connections."""
         self._server.close()
-        self._lines.close()
+        self._connections.close()
 
     def __enter__(self) -> Self:
         return self

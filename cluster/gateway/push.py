@@ -1,7 +1,7 @@
-"""Web Push: a phone whose page is closed shows that something waits, and nothing else is ever said.
+"""Web Push: notify a phone whose app is closed that something needs its attention.
 
-The message is empty, so the push service learns that somebody rang, and when. A phone names where it is reached; that
-is dialled only at services that browsers use or the owner named, as a phone that was broken into could name any place.
+Notifications are empty, so the push service learns only that one was sent, and when. A compromised phone could
+register any URL, so the gateway connects only to the browsers' push services and to those in config.yaml.
 """
 
 from __future__ import annotations
@@ -31,20 +31,20 @@ SERVICES = (
     ".push.apple.com",
     ".notify.windows.com",
 )
-"""Those of Chrome, Firefox, Safari and Edge; one that begins with a dot stands for all names that end so."""
+"""The push services of Chrome, Firefox, Safari and Edge. An entry with a leading dot matches every subdomain."""
 
 PUSH_VERSION = 1
 MAX_ENDPOINT = 2_000
 TIMEOUT_S = 10.0
-KEPT_S = 12 * 3600
-"""So long a push service keeps the message for a phone that is off, and the signature is good."""
+TTL_S = 12 * 3600
+"""Seconds for which a push service keeps a notification for an offline phone, and its signature is valid."""
 
 GONE = (404, 410)
 MAX_REASON = 200
 
 
 class PushRecord(Struct, frozen=True):
-    """What lies on the disk: the key that push services know us by, and where each phone (hex) is reached."""
+    """The stored state: the gateway's VAPID key pair, and each phone's push endpoint by identity key (hex)."""
 
     version: int
     key: str
@@ -53,69 +53,72 @@ class PushRecord(Struct, frozen=True):
 
 
 class _Subscription(Struct, frozen=True):
-    """What a browser gives its page; the keys in it are for text, and none is sent."""
+    """A browser's push subscription. Its encryption keys are ignored, because notifications have no payload."""
 
     endpoint: str
 
 
 class _Refusal(Struct, frozen=True):
-    """The fields in which push services that answer in JSON give their reason."""
+    """The fields in which push services that reply in JSON give the reason for an error."""
 
     reason: str = ""
     message: str = ""
 
 
 class Push:
-    """The subscriptions of phones, on the disk before they count; safe to use from two threads."""
+    """The phones' push subscriptions. Changes are written to disk before they take effect. Thread-safe."""
 
     def __init__(self, file: Path, contact: str, services: Sequence[str] = ()) -> None:
-        """Read what is there, or make a key; StateError when the file makes no sense.
+        """Load the stored state, or generate a key. Raise StateError if the file is malformed.
 
         Args:
-            file: where it is kept, in the coordinator's directory.
-            contact: an address (https://) that push services may ask for, if we are a nuisance.
-            services: further push services, each by scheme, host and port.
+            file: the state file, in the coordinator's data directory.
+            contact: an https:// URL that push services can use to contact the operator.
+            services: additional allowed push services, each as scheme, host and port.
         """
         self._file, self._contact, self._services = file, contact, tuple(services)
         self._lock = Lock()
         self._failures: dict[bytes, str] = {}
-        self._kept = _read(file) if file.exists() else _made()
+        self._record = _read(file) if file.exists() else _new_record()
         if not file.exists():
-            write_private(file, msgspec.json.encode(self._kept))
+            write_private(file, msgspec.json.encode(self._record))
 
     @property
     def key(self) -> str:
-        """The public key that a page subscribes with."""
-        return self._kept.public
+        """The VAPID public key that the phone app subscribes with."""
+        return self._record.public
 
     def knows(self, phone: bytes) -> bool:
-        """Whether a phone (identity key) can be rung."""
-        return phone.hex() in self._kept.phones
+        """Return True if the phone with this identity key has a subscription."""
+        return phone.hex() in self._record.phones
 
     def failure(self, phone: bytes) -> str:
         """Return why the last notification to a phone was not accepted, as one printable line; "" if it was."""
         return self._failures.get(phone, "")
 
     def subscribe(self, phone: bytes, text: str) -> str:
-        """Take a phone's subscription, or `null` for none any more; what is wrong with it, or ""."""
+        """Store a phone's subscription (JSON), or delete it if `text` is `null`. Return an error message, or ""."""
         try:
-            found = msgspec.json.decode(text, type=_Subscription | None)
+            subscription = msgspec.json.decode(text, type=_Subscription | None)
         except (msgspec.MsgspecError, UnicodeError):
-            return "this is no subscription"
-        if found is not None and not self._may_connect(found.endpoint):
-            return "this push service is not known here: `push_services` in config.yaml may name it"
-        self._keep(phone.hex(), None if found is None else found.endpoint)
+            return "invalid push subscription"
+        if subscription is not None and not self._may_connect(subscription.endpoint):
+            return "this push service is not allowed; add it to `push_services` in config.yaml"
+        self._store(phone.hex(), None if subscription is None else subscription.endpoint)
         return ""
 
     def answer(self, phone: bytes, question: bytes) -> bytes:
-        """A phone's call: with a subscription, or with nothing. The key to subscribe with; UsageError."""
+        """Handle a phone's `/push` call, which may carry a subscription, and return the VAPID public key.
+
+        Raise UsageError if the subscription is rejected.
+        """
         if question and (fault := self.subscribe(phone, question.decode(errors="replace"))):
             raise UsageError(fault)
         return self.key.encode()
 
-    def ring(self, phone: bytes) -> bool:
+    def notify(self, phone: bytes) -> bool:
         """Notify a phone, and return True if its push service accepted that; `failure` says why not."""
-        endpoint = self._kept.phones.get(phone.hex())
+        endpoint = self._record.phones.get(phone.hex())
         if endpoint is None:
             return False
         self._failures[phone] = self._post(phone, endpoint)
@@ -127,22 +130,22 @@ class Push:
             return "its push service is not in `push_services` of config.yaml"
         parts = urlsplit(endpoint)
         secure = parts.scheme == "https"
-        line = HttpConnection(
+        connection = HttpConnection(
             Address(secure, parts.hostname or "", parts.port or (443 if secure else 80), ""),
             timeout_s=TIMEOUT_S,
         )
         path = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
         try:
-            status, body = line.post(path, b"", self._headers(parts.scheme, parts.netloc), 64 * 1024)
+            status, body = connection.post(path, b"", self._headers(parts.scheme, parts.netloc), 64 * 1024)
         except StoreUnavailable as error:
             return one_line(str(error))[: 2 * MAX_REASON]
         finally:
-            line.close()
+            connection.close()
         if 200 <= status < 300:
             return ""
         refusal = f"{parts.hostname} answered HTTP {status}: {_reason(body)}"
         if status in GONE:
-            self._keep(phone.hex(), None)
+            self._store(phone.hex(), None)
             return f"{refusal}; the subscription has ended, turn notifications on again on the phone"
         return refusal
 
@@ -151,11 +154,11 @@ class Push:
 
         claims = {
             "aud": f"{scheme}://{netloc}",
-            "exp": int(time.time()) + KEPT_S,
+            "exp": int(time.time()) + TTL_S,
             "sub": self._contact,
         }
-        signed: dict[str, str] = Vapid02.from_pem(self._kept.key.encode()).sign(claims)
-        return {**signed, "TTL": str(KEPT_S), "Urgency": "high"}
+        signed: dict[str, str] = Vapid02.from_pem(self._record.key.encode()).sign(claims)
+        return {**signed, "TTL": str(TTL_S), "Urgency": "high"}
 
     def _may_connect(self, endpoint: str) -> bool:
         if len(endpoint) > MAX_ENDPOINT or not endpoint.isascii() or not endpoint.isprintable():
@@ -170,17 +173,17 @@ class Push:
         if f"{parts.scheme}://{parts.netloc}" in self._services:
             return True
         host = parts.hostname
-        known = any(host == one or (one[0] == "." and host.endswith(one)) for one in SERVICES)
+        known = any(host == service or (service[0] == "." and host.endswith(service)) for service in SERVICES)
         return known and parts.scheme == "https" and port in {None, 443}
 
-    def _keep(self, phone: str, endpoint: str | None) -> None:
+    def _store(self, phone: str, endpoint: str | None) -> None:
         with self._lock:
-            phones = {name: where for name, where in self._kept.phones.items() if name != phone}
+            phones = {name: url for name, url in self._record.phones.items() if name != phone}
             phones |= {} if endpoint is None else {phone: endpoint}
-            if phones != self._kept.phones:
-                kept = replace(self._kept, phones=phones)
-                write_private(self._file, msgspec.json.encode(kept))
-                self._kept = kept
+            if phones != self._record.phones:
+                record = replace(self._record, phones=phones)
+                write_private(self._file, msgspec.json.encode(record))
+                self._record = record
 
 
 def _reason(body: bytes) -> str:
@@ -195,15 +198,17 @@ def _reason(body: bytes) -> str:
 
 def _read(file: Path) -> PushRecord:
     try:
-        kept = msgspec.json.decode(read_private(file), type=PushRecord)
+        record = msgspec.json.decode(read_private(file), type=PushRecord)
     except (msgspec.MsgspecError, UnicodeError):
-        raise StateError(f"{file}: makes no sense; remove it, and phones subscribe anew") from None
-    if kept.version != PUSH_VERSION:
-        raise StateError(f"{file}: has version {kept.version}, and this program reads version {PUSH_VERSION}")
-    return kept
+        raise StateError(f"{file} is malformed; delete it, and phones will subscribe again") from None
+    if record.version != PUSH_VERSION:
+        raise StateError(
+            f"{file} has version {record.version}, but this program reads only version {PUSH_VERSION}"
+        )
+    return record
 
 
-def _made() -> PushRecord:
+def _new_record() -> PushRecord:
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
     from py_vapid import Vapid02
     from py_vapid.utils import b64urlencode

@@ -1,7 +1,7 @@
-"""Rings at those who are waited for: by Web Push at their phones, and by a command that the owner named.
+"""Notify those whose approval is needed, by Web Push and by the `tell` command in config.yaml.
 
-Neither says more than that something waits. The command is started as it was written, by no shell; only names of the
-roster are added, in its environment. All of it happens in a thread of its own: the coordinator never waits for it.
+Neither reveals what is waiting. The command runs as written, without a shell, and gets only roster names, in
+its environment. Notifications are sent from a separate thread, so they never block the coordinator.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from cluster.gateway.push import Push
 
 __all__ = ["PushNotifier"]
 
-AGAIN_S = 60.0
-"""Nobody is rung more often, however much waits."""
+MIN_INTERVAL_S = 60.0
+"""Minimum seconds between two notifications to the same party."""
 
 COMMAND_S = 30.0
-"""So long the owner's command may take."""
+"""Timeout of the `tell` command, in seconds."""
 
 GRACE_S = 4.0
-"""So long is waited first: nobody is rung for what machines decide alone."""
+"""Seconds to wait before notifying, so that requests that nodes decide automatically cause no notification."""
 
 NAMES = "ASSENT_AWAITED"
-"""The environment variable with the names of those who are waited for."""
+"""The environment variable that gives the `tell` command the names of those whose approval is needed."""
 
 
 class PushNotifier:
-    """Knows for what it rang at whom; `close` it."""
+    """Tracks who was notified of which request, and sends the notifications. Call `close` when done."""
 
     def __init__(
         self,
@@ -43,63 +43,65 @@ class PushNotifier:
         clock: Callable[[], float] = time.monotonic,
         on_trouble: Callable[[str], None] = lambda text: None,
     ) -> None:
-        """`names` are those of the roster, by identity key; `tell` is the command, () for none."""
-        self._names, self._tell, self._push = dict(names), tuple(tell), push
+        """Start the thread. `names` maps identity keys to roster names, and `tell` is the command, or () for none."""
+        self._names, self._command, self._push = dict(names), tuple(tell), push
         self._clock, self._on_trouble = clock, on_trouble
         self._since: dict[tuple[bytes, bytes], float] = {}
-        self._rung: set[tuple[bytes, bytes]] = set()
+        self._notified: set[tuple[bytes, bytes]] = set()
         self._last: dict[bytes, float] = {}
         self._queue: Queue[frozenset[bytes] | None] = Queue(16)
-        self._thread = threading.Thread(target=self._run, name="bell", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="push-notifier", daemon=True)
         self._thread.start()
 
     def attend(self, awaited: Mapping[bytes, frozenset[bytes]]) -> None:
-        """Look at what waits, and for whom, and ring where that is new; never waits."""
+        """Queue notifications for newly awaited parties, without blocking. `awaited` maps each request to its
+        parties.
+        """
         now = self._clock()
-        pairs = [(thing, who) for thing, people in awaited.items() for who in people]
+        pairs = [(subject, party) for subject, people in awaited.items() for party in people]
         self._since = {pair: self._since.get(pair, now) for pair in pairs}
-        self._rung &= self._since.keys()
+        self._notified &= self._since.keys()
         new = {
-            who
-            for (thing, who), since in self._since.items()
-            if (thing, who) not in self._rung
+            party
+            for (subject, party), since in self._since.items()
+            if (subject, party) not in self._notified
             and now - since >= GRACE_S
-            and now - self._last.get(who, -AGAIN_S) >= AGAIN_S
+            and now - self._last.get(party, -MIN_INTERVAL_S) >= MIN_INTERVAL_S
         }
         if not new:
             return
-        with suppress(Full):  # then with the next look
+        with suppress(Full):  # the next call tries again
             self._queue.put_nowait(frozenset(new))
-            self._rung |= {pair for pair in pairs if pair[1] in new}  # one ring is for all that waits now
+            self._notified |= {pair for pair in pairs if pair[1] in new}  # one notification covers them all
             self._last |= dict.fromkeys(new, now)
 
     def close(self) -> None:
-        """Ring no more; what is under way may end by itself."""
+        """Stop the thread, waiting at most a second for a notification in progress."""
         with suppress(Full):
             self._queue.put_nowait(None)
         self._thread.join(1)
 
     def _run(self) -> None:
         while (people := self._queue.get()) is not None:
-            for who in sorted(people):
-                self._ring(who)
-            if self._tell:
-                self._call(sorted(self._names[who] for who in people if who in self._names))
+            for party in sorted(people):
+                self._notify(party)
+            if self._command:
+                self._run_command(sorted(self._names[party] for party in people if party in self._names))
 
-    def _ring(self, who: bytes) -> None:
+    def _notify(self, party: bytes) -> None:
         try:
-            if self._push is not None and self._push.knows(who) and not self._push.ring(who):
+            if self._push is not None and self._push.knows(party) and not self._push.notify(party):
                 self._on_trouble(
-                    f"the push service of {self._names[who]}'s phone did not take the message: "
-                    f"{self._push.failure(who)}"
+                    f"the push service rejected the notification for {self._names[party]}'s phone: "
+                    f"{self._push.failure(party)}"
                 )
         except Exception as error:
-            self._on_trouble(f"{self._names[who]}'s phone could not be rung ({type(error).__name__})")
+            self._on_trouble(f"cannot notify {self._names[party]}'s phone ({type(error).__name__})")
 
-    def _call(self, names: Sequence[str]) -> None:
+    def _run_command(self, names: Sequence[str]) -> None:
         try:
             done = subprocess.run(
-                self._tell,
+                self._command,
                 env={**os.environ, NAMES: " ".join(names)},
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
@@ -109,7 +111,9 @@ class PushNotifier:
             )
         except (OSError, ValueError, subprocess.TimeoutExpired) as error:
             reason = getattr(error, "strerror", None) or type(error).__name__
-            self._on_trouble(f"`tell` in config.yaml: {self._tell[0]}: {str(reason).lower()}")
+            self._on_trouble(f"`tell` in config.yaml: {self._command[0]}: {str(reason).lower()}")
         else:
             if done.returncode:
-                self._on_trouble(f"`tell` in config.yaml: {self._tell[0]} ended with {done.returncode}")
+                self._on_trouble(
+                    f"`tell` in config.yaml: {self._command[0]} exited with code {done.returncode}"
+                )

@@ -1,6 +1,7 @@
-"""The server of the door: a thread that speaks HTTP and WebSocket to phones, and trusts none of them.
+"""The gateway's server: a thread that serves HTTP and WebSocket to untrusted phones.
 
-Strangers are few, say little and have little time. Nothing is unpacked, and nobody's message is larger than a letter.
+Unauthenticated connections are limited in number, message size and time. Compression is off, and no WebSocket
+message may be larger than one signed protocol message.
 """
 
 from __future__ import annotations
@@ -28,31 +29,31 @@ from cluster.errors import ConfigError
 from cluster.gateway.listener import Listener
 from cluster.transport import MAX_LETTER_BYTES, SIGNATURE_BYTES
 
-__all__ = ["MAX_MESSAGE_BYTES", "Answer", "Connection", "GatewayServer", "Talk", "Tls"]
+__all__ = ["MAX_MESSAGE_BYTES", "Answer", "Connection", "GatewayServer", "Handler", "Tls"]
 
 MAX_MESSAGE_BYTES = MAX_LETTER_BYTES + SIGNATURE_BYTES
-STRANGER_BYTES = 64 * 1024
-"""The largest message of whom nobody knows yet."""
+MAX_UNAUTHENTICATED_BYTES = 64 * 1024
+"""Maximum message size on an unauthenticated connection."""
 
 OPEN_S = 10.0
-"""So long a stranger has for TLS and HTTP; with a page to fetch, `PAGE_S`."""
+"""Seconds allowed for the TLS and HTTP handshakes. `PAGE_S` applies instead if the gateway serves the app."""
 
 PAGE_S = 120.0
 
 PING_S = 20.0
-"""A phone that does not answer for so long is not on the line."""
+"""Seconds between pings, and the time after which a phone that does not answer one is disconnected."""
 
-MOST_GIVEN = 64 * 1024 * 1024
-"""So many bytes of answers are on their way at once: each stays in memory until its browser has it."""
+MAX_BYTES_IN_FLIGHT = 64 * 1024 * 1024
+"""Maximum total bytes of HTTP responses in flight. Each stays in memory until the browser has received it."""
 
 CLOSE_S = 2.0
-LOOK_S = 60.0
-"""How often the certificate's file is looked at."""
+CERTIFICATE_CHECK_S = 60.0
+"""Seconds between checks for a renewed certificate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a plain GET gets."""
+    """The response to an HTTP GET request."""
 
     body: bytes
     headers: Mapping[str, str]
@@ -60,42 +61,44 @@ class Answer:
 
 @dataclass(slots=True)
 class Connection:
-    """One WebSocket connection, as those who speak over it see it."""
+    """One WebSocket connection, as an endpoint handler sees it."""
 
     _socket: ServerConnection
     _listener: Listener
 
-    async def receive(self, patience_s: float | None) -> bytes | str:
-        """The next message; TimeoutError, or ConnectionClosed."""
-        async with asyncio.timeout(patience_s):
+    async def receive(self, timeout_s: float | None) -> bytes | str:
+        """Return the next message. Raise TimeoutError after `timeout_s` seconds, or ConnectionClosed."""
+        async with asyncio.timeout(timeout_s):
             return await self._socket.recv()
 
-    async def send(self, data: bytes, patience_s: float) -> None:
-        """Send a message; TimeoutError when the other end does not read."""
-        async with asyncio.timeout(patience_s):
+    async def send(self, data: bytes, timeout_s: float) -> None:
+        """Send a message. Raise TimeoutError if the peer has not read it after `timeout_s` seconds."""
+        async with asyncio.timeout(timeout_s):
             await self._socket.send(data)
 
-    def know(self) -> None:
-        """The caller has shown who they are: they stay, and may say as much as a letter holds."""
-        self._listener.know(self._socket.transport.get_extra_info("socket").fileno())
+    def mark_authenticated(self) -> None:
+        """Mark the caller as authenticated, which lifts the limits on unauthenticated connections and their
+        messages.
+        """
+        self._listener.mark_authenticated(self._socket.transport.get_extra_info("socket").fileno())
         self._socket.protocol.max_message_size = MAX_MESSAGE_BYTES
 
     async def end(self, code: int, why: str) -> None:
-        """Hang up, and say why."""
+        """Close the connection with a WebSocket close code and a reason."""
         await self._socket.close(code, why)
 
     def cut(self) -> None:
-        """Hang up without a word: nobody reads there."""
+        """Abort the connection without a closing handshake, for a peer that has stopped reading."""
         self._socket.transport.abort()
 
 
-Talk = Callable[[Connection], Awaitable[None]]
-"""Speaks over one connection until it ends."""
+Handler = Callable[[Connection], Awaitable[None]]
+"""An endpoint handler, which serves one connection until it closes."""
 
 
 @dataclass(slots=True)
 class Tls:
-    """The certificate's two files; a renewed one is taken up while the door is open."""
+    """The TLS certificate and key files. A renewed certificate is loaded without a restart."""
 
     certificate: Path
     key: Path
@@ -111,17 +114,18 @@ class Tls:
         except (OSError, ssl.SSLError) as error:
             reason = getattr(error, "strerror", None) or getattr(error, "reason", None) or "unreadable"
             raise ConfigError(
-                f"{self.certificate}, {self.key}: no certificate with its key ({reason})"
+                f"cannot load the TLS certificate {self.certificate} with the key {self.key} ({reason})",
+                code="invalid-certificate",
             ) from None
 
     def renew(self) -> None:
-        """Take up a new certificate, once both files fit together; until then the old one serves."""
+        """Reload the certificate if its files have changed. The old one stays in use until both new files match."""
         with suppress(OSError, ssl.SSLError):
             changed_at = self._changed_at()
             if changed_at != self._read_at:
                 self._load(
                     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-                )  # half of a pair must not spoil the one in use
+                )  # a mismatched pair must not break the context in use
                 self._load(self.context)
                 self._read_at = changed_at
 
@@ -133,39 +137,39 @@ class Tls:
 
 
 def _no_passphrase() -> str:
-    """OpenSSL would ask at the terminal."""
+    """Reject an encrypted key. Otherwise OpenSSL would prompt on the terminal."""
     raise OSError(0, "the key has a passphrase")
 
 
 class GatewayServer:
-    """An open door; `close` it, or use it as a context manager."""
+    """A running gateway server. Call `close`, or use it as a context manager."""
 
     def __init__(
         self,
         host: str,
         port: int,
         *,
-        talks: Mapping[str, Talk],
+        handlers: Mapping[str, Handler],
         get: Callable[[str, Mapping[str, str]], Answer | None] = lambda path, headers: None,
         origins: Sequence[str] = (),
         tls: Tls | None = None,
-        patience_s: float = OPEN_S,
+        timeout_s: float = OPEN_S,
     ) -> None:
-        """Listen, and answer from now on.
+        """Start listening and serving.
 
         Args:
-            host: a number, not a name.
-            port: 0: the system chooses one.
-            talks: who speaks at each path.
-            get: answers a plain GET by its path and headers; None: there is nothing.
-            origins: the pages that may dial; (): any.
-            tls: without it only loopback makes sense, behind what has it.
-            patience_s: how long a stranger has for TLS and HTTP.
+            host: an IP address, not a host name.
+            port: the TCP port; 0 lets the system choose.
+            handlers: the WebSocket handler for each path.
+            get: returns the response to a GET request from its path and headers, or None for 404.
+            origins: the web origins that may connect; () allows any.
+            tls: the certificate. Without one, listen only on loopback, behind a TLS proxy.
+            timeout_s: seconds allowed for the TLS and HTTP handshakes.
 
         Raises:
-            ConfigError: it cannot listen there.
+            ConfigError: the address cannot be bound.
         """
-        self._talks, self._get, self._tls, self._patience_s = dict(talks), get, tls, patience_s
+        self._handlers, self._get, self._tls, self._timeout_s = dict(handlers), get, tls, timeout_s
         self._origins: list[Origin | None] | None = [*map(Origin, origins), None] if origins else None
         self.listener = Listener(host, port)
         self.port = int(self.listener.getsockname()[1])
@@ -173,9 +177,9 @@ class GatewayServer:
         self._end = asyncio.Event()
         self._up = threading.Event()
         self._fault: Exception | None = None
-        self._given: dict[ServerConnection, int] = {}
+        self._in_flight: dict[ServerConnection, int] = {}
         self.faults = 0
-        """How often something went wrong here that should not; each is a bug."""
+        """The number of unexpected exceptions in handlers. Each one is a bug."""
         self._thread = threading.Thread(target=self._run, name="phones", daemon=True)
         self._thread.start()
         self._up.wait()
@@ -183,8 +187,8 @@ class GatewayServer:
             raise self._fault
 
     def close(self) -> None:
-        """Hang up on everybody; harmless twice."""
-        with suppress(RuntimeError):  # it has ended
+        """Close all connections and stop the thread. Calling this twice is safe."""
+        with suppress(RuntimeError):  # the loop has already ended
             self._loop.call_soon_threadsafe(self._end.set)
         self._thread.join(2 * CLOSE_S + 1)
 
@@ -197,7 +201,7 @@ class GatewayServer:
         self.close()
 
     def _run(self) -> None:
-        self._loop.set_exception_handler(lambda loop, context: None)  # what strangers send may stand in it
+        self._loop.set_exception_handler(lambda loop, context: None)  # it could log untrusted input
         try:
             self._loop.run_until_complete(self._serve())
         except Exception as error:
@@ -208,36 +212,36 @@ class GatewayServer:
 
     async def _serve(self) -> None:
         quiet = logging.getLogger("cluster.gateway")
-        quiet.disabled = True  # what strangers send is not news, and may hold anything
+        quiet.disabled = True  # its messages can contain untrusted input
         async with serve(
-            self._meet,
+            self._handle,
             sock=self.listener,
             ssl=None if self._tls is None else self._tls.context,
             origins=self._origins,
             compression=None,
-            process_request=self._asked,
+            process_request=self._process_request,
             server_header=None,
-            open_timeout=self._patience_s,
+            open_timeout=self._timeout_s,
             ping_interval=PING_S,
             ping_timeout=PING_S,
             close_timeout=CLOSE_S,
-            max_size=STRANGER_BYTES,
+            max_size=MAX_UNAUTHENTICATED_BYTES,
             max_queue=2,
             logger=quiet,
         ):
             self._up.set()
             while not self._end.is_set():
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(LOOK_S):
+                    async with asyncio.timeout(CERTIFICATE_CHECK_S):
                         await self._end.wait()
                 if self._tls is not None:
                     self._tls.renew()
 
-    async def _meet(self, socket: ServerConnection) -> None:
-        assert socket.request is not None  # it was answered
+    async def _handle(self, socket: ServerConnection) -> None:
+        assert socket.request is not None  # the handshake is complete
         connection = Connection(socket, self.listener)
         try:
-            await self._talks[socket.request.path](connection)
+            await self._handlers[socket.request.path](connection)
         except TimeoutError:
             connection.cut()
         except ConnectionClosed:
@@ -246,16 +250,18 @@ class GatewayServer:
             self.faults += 1
             connection.cut()
 
-    def _asked(self, socket: ServerConnection, request: Request) -> Response | None:
-        """Let a WebSocket in where somebody speaks, and answer all else from what there is."""
-        if request.path in self._talks and "Upgrade" in request.headers:
+    def _process_request(self, socket: ServerConnection, request: Request) -> Response | None:
+        """Return None to accept a WebSocket upgrade on a known path, or else the HTTP response."""
+        if request.path in self._handlers and "Upgrade" in request.headers:
             return None
-        found = self._get(request.path.partition("?")[0], request.headers)
-        if found is None:
-            return socket.respond(HTTPStatus.NOT_FOUND, "there is nothing here\n")
-        self._given = {one: size for one, size in self._given.items() if one.state is not State.CLOSED}
-        if sum(self._given.values()) + len(found.body) > MOST_GIVEN:
+        answer = self._get(request.path.partition("?")[0], request.headers)
+        if answer is None:
+            return socket.respond(HTTPStatus.NOT_FOUND, "not found\n")
+        self._in_flight = {
+            peer: size for peer, size in self._in_flight.items() if peer.state is not State.CLOSED
+        }
+        if sum(self._in_flight.values()) + len(answer.body) > MAX_BYTES_IN_FLIGHT:
             return socket.respond(HTTPStatus.SERVICE_UNAVAILABLE, "later\n")
-        self._given[socket] = len(found.body)
-        headers = Headers({**found.headers, "Content-Length": str(len(found.body)), "Connection": "close"})
-        return Response(HTTPStatus.OK, "OK", headers, found.body)
+        self._in_flight[socket] = len(answer.body)
+        headers = Headers({**answer.headers, "Content-Length": str(len(answer.body)), "Connection": "close"})
+        return Response(HTTPStatus.OK, "OK", headers, answer.body)

@@ -12,7 +12,7 @@ from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatu
 from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, enter, open_gateway, until
 
 from cluster.errors import ConfigError
-from cluster.gateway.connections import MOST_MESSAGES, PhoneConnections
+from cluster.gateway.connections import MAX_QUEUED_MESSAGES, PhoneConnections
 from cluster.gateway.listener import AT_ONCE, Listener
 from cluster.gateway.messages import Members, MessageEndpoint
 from cluster.gateway.server import MAX_MESSAGE_BYTES, GatewayServer
@@ -24,7 +24,7 @@ from cluster.transport.bucket import DEFAULT_ALLOWANCE
 
 @dataclass
 class Open:
-    """An open door, and the coordinator's side of it."""
+    """A running gateway, with the coordinator's end of its queues."""
 
     server: GatewayServer
     members: Members
@@ -47,8 +47,8 @@ class Open:
 def opened(allowance: Allowance = DEFAULT_ALLOWANCE, **more) -> Iterator[Open]:
     members = Members(COORDINATOR, {HOME.public: "home", PHONE.public: "phone"})
     lines = PhoneConnections()
-    talks = {"/letters": MessageEndpoint(members, lines, allowance=allowance)}
-    with GatewayServer("127.0.0.1", 0, talks=talks, **more) as server:
+    handlers = {"/letters": MessageEndpoint(members, lines, allowance=allowance)}
+    with GatewayServer("127.0.0.1", 0, handlers=handlers, **more) as server:
         yield Open(server, members, lines)
     assert server.faults == 0
     lines.close()
@@ -61,7 +61,7 @@ def gateway() -> Iterator[Open]:
 
 
 def code_of(line) -> int:
-    """Why the door hung up."""
+    """Return the code with which the gateway closed the connection."""
     try:
         while True:
             line.recv(timeout=15)
@@ -101,7 +101,7 @@ def test_a_stranger_and_a_wrong_signature_are_turned_away(gateway: Open, key) ->
         answer = answer_to(line.recv(), COORDINATOR if key is STRANGER else b"another" * 4, key)
         line.send(answer)
         assert code_of(line) == NOT_KNOWN
-    assert gateway.members.counted.strangers == 1
+    assert gateway.members.counters.strangers == 1
     assert gateway.there()
 
 
@@ -135,7 +135,7 @@ def test_text_is_no_message(gateway: Open) -> None:
     with enter(gateway.port) as phone:
         phone.send("letter")
         assert code_of(phone) == 1003
-    assert gateway.members.counted.malformed == 1
+    assert gateway.members.counters.malformed == 1
 
 
 def test_what_is_too_short_is_dropped_and_the_line_stays(gateway: Open) -> None:
@@ -143,7 +143,7 @@ def test_what_is_too_short_is_dropped_and_the_line_stays(gateway: Open) -> None:
         for said in (b"", SIGNATURE[:-1], SIGNATURE, SIGNATURE + b"x"):
             phone.send(said)
         assert [one.letter for one in gateway.take()] == [b"x"]
-    assert gateway.members.counted.malformed == 3
+    assert gateway.members.counters.malformed == 3
 
 
 def test_the_newest_line_of_a_phone_wins(gateway: Open) -> None:
@@ -182,19 +182,19 @@ def test_who_does_not_read_gets_no_more_and_keeps_nobody_back(gateway: Open) -> 
 
 def test_who_is_not_listened_to_waits_without_filling_memory(gateway: Open) -> None:
     with enter(gateway.port) as phone:
-        for i in range(3 * MOST_MESSAGES):
+        for i in range(3 * MAX_QUEUED_MESSAGES):
             phone.send(SIGNATURE + b"%d" % i)
-        until(lambda: gateway.members.counted.received > MOST_MESSAGES)
+        until(lambda: gateway.members.counters.received > MAX_QUEUED_MESSAGES)
         time.sleep(0.1)
-        assert gateway.members.counted.received <= MOST_MESSAGES + 1
-        assert [one.letter for one in gateway.take(3 * MOST_MESSAGES)] == [
-            b"%d" % i for i in range(3 * MOST_MESSAGES)
+        assert gateway.members.counters.received <= MAX_QUEUED_MESSAGES + 1
+        assert [one.letter for one in gateway.take(3 * MAX_QUEUED_MESSAGES)] == [
+            b"%d" % i for i in range(3 * MAX_QUEUED_MESSAGES)
         ]
 
 
 @pytest.mark.slow
 def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None:
-    """Half of them silent from the first packet on, half behind a WebSocket's greeting."""
+    """Half of the connections send nothing at all, and half go silent after the WebSocket handshake."""
     greeting = (
         b"GET /letters HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
         b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n"
@@ -205,7 +205,7 @@ def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None
             until(lambda: gateway.there(PHONE))
             for i in range(1000):
                 idle.append(socket.create_connection(("127.0.0.1", gateway.port)))
-                with suppress(OSError):  # it was turned away at once
+                with suppress(OSError):  # it was dropped at once
                     idle[-1].sendall(greeting if i % 2 else b"")
             began = time.monotonic()
             for i in range(50):
@@ -220,7 +220,7 @@ def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None
 
 
 def home_enters(gateway: Open) -> bool:
-    """Whether one more gets in: from the address of a crowd it may take a second try."""
+    """Return True if a new connection is admitted. From a crowded address, that may take a second attempt."""
     with suppress(OSError, InvalidMessage), enter(gateway.port, HOME):
         until(lambda: gateway.there(PHONE, HOME))
         return True
@@ -228,7 +228,7 @@ def home_enters(gateway: Open) -> bool:
 
 
 def test_who_opens_lines_too_quickly_waits() -> None:
-    """A moment later the same address is let in again."""
+    """A moment later, the same address is admitted again."""
     with Listener("127.0.0.1", 0) as listener, ExitStack() as lines:
 
         def is_let_in() -> bool:
@@ -246,7 +246,7 @@ def test_who_opens_lines_too_quickly_waits() -> None:
 
 
 def test_strangers_have_little_time() -> None:
-    with opened(patience_s=0.2) as gateway, socket.create_connection(("127.0.0.1", gateway.port)) as silent:
+    with opened(timeout_s=0.2) as gateway, socket.create_connection(("127.0.0.1", gateway.port)) as silent:
         silent.settimeout(5)
         silent.sendall(b"GET /letters HTT")
         assert silent.recv(100) == b""
@@ -302,5 +302,5 @@ def test_nobody_speaks_elsewhere(gateway: Open) -> None:
 
 
 def test_a_port_that_is_taken_is_said(gateway: Open) -> None:
-    with pytest.raises(ConfigError, match=r"cannot listen at 127\.0\.0\.1:\d+: address already in use"):
-        GatewayServer("127.0.0.1", gateway.port, talks={})
+    with pytest.raises(ConfigError, match=r"cannot listen on 127\.0\.0\.1:\d+: address already in use"):
+        GatewayServer("127.0.0.1", gateway.port, handlers={})

@@ -28,7 +28,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
     seal = PairingSeal(invitation.secret)
     talk = PairingEndpoint(invitation.secret, lambda message: at.receive(message, 0))
     with (
-        GatewayServer("127.0.0.1", 0, talks={"/table": talk}) as gateway,
+        GatewayServer("127.0.0.1", 0, handlers={"/table": talk}) as gateway,
         open_gateway(gateway.port, "/table") as line,
     ):
 
@@ -51,7 +51,7 @@ def test_without_the_invitation_nobody_is_heard() -> None:
     talk = PairingEndpoint(b"s" * 16, lambda message: heard.append(message) or b"")
     sealed = PairingSeal(b"t" * 16).question(b"hello", os.urandom(24))
     own = PairingSeal(b"s" * 16).answer(b"hello", os.urandom(24))
-    with GatewayServer("127.0.0.1", 0, talks={"/table": talk}) as gateway:
+    with GatewayServer("127.0.0.1", 0, handlers={"/table": talk}) as gateway:
         for said in (sealed, own, b"", b"x" * 100, "text"):
             with open_gateway(gateway.port, "/table") as line:
                 assert code_after(line, said) == NOT_KNOWN

@@ -1,4 +1,4 @@
-"""What phones leave at the door."""
+"""The encrypted backups that phones store at the gateway."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def test_a_parcel_is_given_for_its_newest_ticket_only(tmp_path):
     parcels.keep("phone", b"first")
     assert Parcels(tmp_path).give(old) == b"first"
     parcels.keep("phone", b"second")
-    with pytest.raises(StateError, match="too much"):
+    with pytest.raises(StateError, check=lambda error: error.code == "backup-too-large"):
         parcels.keep("phone", bytes(1024 * 1024))
     assert parcels.give(parcels.tickets()["phone"]) == b"second"
     for ticket in (old, b"", bytes(16)):

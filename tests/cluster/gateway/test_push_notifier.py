@@ -1,4 +1,4 @@
-"""Push and the owner's command: who is told, how often, and what never leaves."""
+"""Web Push and the `tell` command: who is notified, how often, and what is never revealed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from cluster.errors import StateError
 from cluster.gateway.calls import CallEndpoint
 from cluster.gateway.messages import Members
 from cluster.gateway.push import SERVICES, Push
-from cluster.gateway.push_notifier import AGAIN_S, GRACE_S, PushNotifier
+from cluster.gateway.push_notifier import GRACE_S, MIN_INTERVAL_S, PushNotifier
 from cluster.gateway.server import GatewayServer
 from cluster.joining.gateway import DONE, FLOODED, NOT_DONE, NOT_KNOWN
 
@@ -42,7 +42,7 @@ def subscribed(push: Push, service: PushService, path: str = "/send/abc?token=x%
 
 
 def said_to(port: int, key, text: str | bytes) -> bytes | int:
-    """The door's answer, or the code with which it hangs up."""
+    """Return the gateway's reply, or its close code."""
 
     def said():
         with enter(port, key, "/push") as line:
@@ -56,16 +56,19 @@ def said_to(port: int, key, text: str | bytes) -> bytes | int:
 
 
 def test_a_phone_subscribes_and_is_rung(push: Push, service: PushService, tmp_path: Path) -> None:
-    talks, kept = {"/push": CallEndpoint(Members(COORDINATOR, NAMES), push.answer)}, DONE + push.key.encode()
-    with GatewayServer("127.0.0.1", 0, talks=talks) as gateway:
+    handlers, kept = (
+        {"/push": CallEndpoint(Members(COORDINATOR, NAMES), push.answer)},
+        DONE + push.key.encode(),
+    )
+    with GatewayServer("127.0.0.1", 0, handlers=handlers) as gateway:
         assert said_to(gateway.port, PHONE, b"") == kept
         text = json.dumps(
             {"endpoint": f"{service.origin}/abc", "expirationTime": None, "keys": {"p256dh": "x"}}
         )
         assert said_to(gateway.port, STRANGER, text) == NOT_KNOWN
         assert said_to(gateway.port, PHONE, text) == kept
-        assert push.ring(PHONE.public)
-        assert not push.ring(HOME.public)
+        assert push.notify(PHONE.public)
+        assert not push.notify(HOME.public)
         [(path, headers)] = service.rung
         assert path == "/abc"
         assert push.key in headers["authorization"]
@@ -96,7 +99,7 @@ def test_only_push_services_are_connected(push: Push) -> None:
         "file:///etc/passwd",
         f"https://{one}/{'a' * 3_000}",
     ):
-        assert "not known here" in push.subscribe(PHONE.public, json.dumps({"endpoint": endpoint})), endpoint
+        assert "not allowed" in push.subscribe(PHONE.public, json.dumps({"endpoint": endpoint})), endpoint
     for host in (known[0], known[1], f"web.{apple}", f"db5p.{known[3]}"):
         assert push.subscribe(PHONE.public, json.dumps({"endpoint": f"https://{host}/a?b=c"})) == ""
 
@@ -107,9 +110,9 @@ def test_key_and_subscriptions_outlast_a_restart(push: Push, service: PushServic
     assert file.stat().st_mode & 0o077 == 0
     again = Push(file, "https://wallet.example", [service.origin])
     assert again.key == push.key
-    assert again.ring(PHONE.public)
+    assert again.notify(PHONE.public)
     assert service.rung[0][0] == "/send/abc?token=x%2F"
-    assert not Push(file, "https://wallet.example").ring(PHONE.public), "it is not named any more"
+    assert not Push(file, "https://wallet.example").notify(PHONE.public), "it is not named any more"
     for text in ("{", '{"version": 7, "key": "", "public": ""}'):
         file.write_text(text)
         with pytest.raises(StateError, match=r"push\.json"):
@@ -120,7 +123,7 @@ def test_key_and_subscriptions_outlast_a_restart(push: Push, service: PushServic
 def test_who_has_gone_is_forgotten(push: Push, service: PushService, status: int, stays: bool) -> None:
     subscribed(push, service)
     service.status = status
-    assert not push.ring(PHONE.public)
+    assert not push.notify(PHONE.public)
     assert push.knows(PHONE.public) is stays
 
 
@@ -141,22 +144,22 @@ def test_who_has_gone_is_forgotten(push: Push, service: PushService, status: int
 def test_a_refusal_has_its_status_and_reason(push: Push, service: PushService, body, reason) -> None:
     subscribed(push, service)
     service.status, service.body = 403, body
-    assert not push.ring(PHONE.public)
+    assert not push.notify(PHONE.public)
     assert push.failure(PHONE.public) == f"127.0.0.1 answered HTTP 403: {reason}"
     service.status = 201
-    assert push.ring(PHONE.public)
+    assert push.notify(PHONE.public)
     assert push.failure(PHONE.public) == ""
 
 
 class Waiting:
-    """A bell, a clock that is set, and what waits."""
+    """A push notifier with a manual clock and a set of open requests."""
 
     def __init__(self, **more) -> None:
         self.now = 0.0
         self.push_notifier = PushNotifier(NAMES, clock=lambda: self.now, **more)
 
     def look(self, after_s: float, *things: bytes) -> None:
-        """Both are waited for by these, after so long."""
+        """Advance the clock, then report that the requests wait for these parties."""
         self.now += after_s
         self.push_notifier.attend({thing: frozenset(NAMES) for thing in things})
 
@@ -168,15 +171,15 @@ def test_everybody_is_rung_once_for_each_thing_and_not_too_often(push: Push, ser
     at.look(GRACE_S - 1, ONE)
     at.look(1, ONE)
     until(lambda: len(service.rung) == 1)
-    at.look(AGAIN_S, ONE)
+    at.look(MIN_INTERVAL_S, ONE)
     at.look(1, ONE, TWO)
     at.look(GRACE_S, ONE, TWO)
     until(lambda: len(service.rung) == 2)
     at.look(1, ONE, TWO, THREE)
     at.look(GRACE_S, ONE, TWO, THREE)
-    at.look(AGAIN_S, ONE, TWO, THREE)
+    at.look(MIN_INTERVAL_S, ONE, TWO, THREE)
     until(lambda: len(service.rung) == 3)
-    at.look(AGAIN_S, ONE, TWO, THREE)
+    at.look(MIN_INTERVAL_S, ONE, TWO, THREE)
     at.push_notifier.close()
     assert len(service.rung) == 3
 
@@ -208,7 +211,7 @@ def test_the_owners_command_gets_names_and_nothing_else(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("command", "said"),
-    [(("/no/such/program",), "no such file"), ((sys.executable, "-c", "exit(3)"), "ended with 3")],
+    [(("/no/such/program",), "no such file"), ((sys.executable, "-c", "exit(3)"), "exited with code 3")],
 )
 def test_a_command_that_fails_is_said_and_stops_nothing(
     push: Push, service: PushService, command: tuple[str, ...], said: str
@@ -220,6 +223,6 @@ def test_a_command_that_fails_is_said_and_stops_nothing(
     at.look(0, ONE)
     at.look(GRACE_S, ONE)
     until(lambda: len(troubles) == 2)
-    assert "did not take the message: 127.0.0.1 answered HTTP 500" in troubles[0]
+    assert "'s phone: 127.0.0.1 answered HTTP 500" in troubles[0]
     assert said in troubles[1]
     at.push_notifier.close()
