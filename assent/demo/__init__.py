@@ -1,1 +1,1 @@
-"""A whole cluster on this machine, with a private chain: for the demo, and to try the product."""
+"""A whole cluster on this machine with a private chain, for the demo and for trying the wallet."""

@@ -1,4 +1,4 @@
-"""Lets a wallet see the demo's chain: as much of an Electrum server as one client needs, on loopback."""
+"""A minimal Electrum server on loopback, through which a wallet reads the demo's chain."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ class _Server(ThreadingTCPServer):
 
 
 class ChainServer:
-    """Answers until the `with` ends. `sent` are the transactions that it was given, raw, by their id as it is shown.
+    """Serves a regtest chain for the duration of a `with` block.
 
-    Who mines while somebody may ask has `turn` meanwhile.
+    `sent` holds the raw transactions that were broadcast to it, by txid (hex). Hold the lock `turn` while
+    mining.
     """
 
     def __init__(self, chain: RegtestChain, port: int = 0) -> None:
@@ -35,20 +36,20 @@ class ChainServer:
         self.turn = threading.RLock()
         answer = self._answer
 
-        class Line(StreamRequestHandler):
+        class Handler(StreamRequestHandler):
             def handle(self) -> None:
                 for line in self.rfile:
-                    asked = json.loads(line)
-                    said = answer(str(asked["method"]), asked["params"])
+                    request = json.loads(line)
+                    response = answer(str(request["method"]), request["params"])
                     self.wfile.write(
-                        json.dumps({"jsonrpc": "2.0", "id": asked["id"], **said}).encode() + b"\n"
+                        json.dumps({"jsonrpc": "2.0", "id": request["id"], **response}).encode() + b"\n"
                     )
 
-        self._server = _Server(("127.0.0.1", port), Line)
+        self._server = _Server(("127.0.0.1", port), Handler)
 
     @property
     def url(self) -> str:
-        """Where it is, as config.yaml names it."""
+        """The server's URL, in the form that config.yaml uses."""
         return f"tcp://127.0.0.1:{self._server.server_address[1]}"
 
     def __enter__(self) -> Self:
@@ -60,19 +61,19 @@ class ChainServer:
         self._server.server_close()
 
     def _answer(self, method: str, params: list[object]) -> dict[str, object]:
-        acts: dict[str, Callable[..., object]] = {
+        methods: dict[str, Callable[..., object]] = {
             "server.version": lambda *_: ["demo", "1.4"],
             "blockchain.headers.subscribe": lambda: {"height": self._chain.height},
             "blockchain.block.headers": self._headers,
             "blockchain.scripthash.get_history": self._history,
             "blockchain.transaction.get": self._transaction,
             "blockchain.transaction.get_merkle": self._proof,
-            "blockchain.transaction.broadcast": self._take,
+            "blockchain.transaction.broadcast": self._broadcast,
             "blockchain.estimatefee": lambda _: -1,
         }
         try:
             with self.turn:
-                return {"result": acts[method](*params)}
+                return {"result": methods[method](*params)}
         except (ChainError, LookupError) as fault:
             return {"error": {"code": 1, "message": str(fault)}}
 
@@ -81,39 +82,43 @@ class ChainServer:
         return {"hex": b"".join(self._chain.header(height) for height in range(first, last)).hex()}
 
     def _history(self, script_hash: str) -> object:
-        """What pays a script, and what spends from it."""
+        """Return the transactions that pay to or spend from a script."""
         with self._lock:
             while len(self._blocks) <= self._chain.height:
                 height = len(self._blocks)
                 self._blocks.append(
                     [Seen.read(raw) for raw in self._chain.transactions(height)] if height else []
                 )
-                for one in self._blocks[height]:
-                    place = {"height": height, "tx_hash": one.txid[::-1].hex()}
-                    paid = [sha256(script).digest()[::-1].hex() for script, _ in one.pays]
-                    spent = [self._coins[coin] for coin in one.spends if coin in self._coins]
-                    self._coins |= {OutPoint(one.txid, vout): hashed for vout, hashed in enumerate(paid)}
+                for transaction in self._blocks[height]:
+                    entry = {"height": height, "tx_hash": transaction.txid[::-1].hex()}
+                    paid = [sha256(script).digest()[::-1].hex() for script, _ in transaction.pays]
+                    spent = [self._coins[coin] for coin in transaction.spends if coin in self._coins]
+                    self._coins |= {
+                        OutPoint(transaction.txid, vout): hashed for vout, hashed in enumerate(paid)
+                    }
                     for hashed in {*paid, *spent}:
-                        self._paid.setdefault(hashed, []).append(place)
+                        self._paid.setdefault(hashed, []).append(entry)
         return self._paid.get(script_hash, [])
 
     def _transaction(self, txid: str) -> str:
         if txid in self.sent:
             return self.sent[txid].hex()
-        return next(one.raw.hex() for block in self._blocks for one in block if one.txid[::-1].hex() == txid)
+        return next(
+            seen.raw.hex() for block in self._blocks for seen in block if seen.txid[::-1].hex() == txid
+        )
 
     def _proof(self, txid: str, height: int) -> object:
-        ids = [one.txid for one in self._blocks[height]]
-        place = at = ids.index(bytes.fromhex(txid)[::-1])
-        beside = []
+        ids = [seen.txid for seen in self._blocks[height]]
+        position = at = ids.index(bytes.fromhex(txid)[::-1])
+        branch = []
         while len(ids) > 1:
             ids += ids[-1:] if len(ids) % 2 else []
-            beside.append(ids[at ^ 1][::-1].hex())
+            branch.append(ids[at ^ 1][::-1].hex())
             pairs = zip(ids[::2], ids[1::2], strict=True)
             ids, at = [sha256(sha256(a + b).digest()).digest() for a, b in pairs], at // 2
-        return {"pos": place, "merkle": beside}
+        return {"pos": position, "merkle": branch}
 
-    def _take(self, raw: str) -> str:
+    def _broadcast(self, raw: str) -> str:
         txid = self._chain.txid(bytes.fromhex(raw))[::-1].hex()
         self.sent[txid] = bytes.fromhex(raw)
         return txid

@@ -1,7 +1,7 @@
-"""`assent demo`: the main job, for real, on one machine, in under a minute.
+"""The demo: create a wallet, pay from it and refuse a theft, on one machine in under a minute.
 
-Three node processes and a coordinator on loopback, real CURVE, real key generation, a chain in this process that
-Bitcoin Core's own validation code judges; a payment that two of three sign, and one that all refuse.
+Three nodes and a coordinator run as real processes on loopback, with CURVE encryption and real key generation.
+The chain runs in this process, and Bitcoin Core's validation code checks its blocks.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from assent.demo.chain_server import ChainServer
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from assent.demo.regtest import RegtestChain
 from chain.source import Seen
+from cluster.admin.pending import RequestShown
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.keys.sealed import MINIMUM_COST
 from taproot import (
@@ -32,10 +33,10 @@ from taproot import (
 __all__ = ["Demo", "FRIEND", "STRANGER"]
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
-"""An address that every node of the demo has on its list."""
+"""An address on every demo node's allowlist."""
 
 STRANGER = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
-"""An address that none has."""
+"""An address on no node's allowlist."""
 
 PAID_SATS = 800_000
 STOLEN_SATS = 2_500_000_000
@@ -90,12 +91,12 @@ tiers:
   - {name: known-places, when: {pays_only: [friends, own]}, then: ask}
 """,
 }
-"""Three owners, three minds: home and phone let small payments to friends pass, offline always asks."""
+"""The three nodes' policies: home and phone approve small payments to friends, and offline always asks its owner."""
 
 
 @dataclass
 class Demo:
-    """One run below `root`, a directory that must not exist yet; `tell` hears every line for the person."""
+    """One run of the demo in the new directory `root`. `tell` receives each line of the narration."""
 
     root: Path
     tell: Callable[[str], None]
@@ -105,7 +106,7 @@ class Demo:
     STEPS = 8
 
     def run(self) -> dict[str, object]:
-        """All of it; the facts as JSON will say them. Raises ClusterError when anything is not as it should be."""
+        """Run every step and return the results for `--json`. Raise ClusterError if a step does not go as expected."""
         begun_s = int(time.time()) - _CHAIN_AGE_S
         with (
             LocalCluster(self.root, PROFILES, kdf_memory_mib=_KDF_MEMORY_MIB) as cluster,
@@ -115,30 +116,34 @@ class Demo:
             return self._run(cluster, chain, server)
 
     def _run(self, cluster: LocalCluster, chain: RegtestChain, server: ChainServer) -> dict[str, object]:
-        self._send("five parties, each with a seed and a directory of its own, sealed by its own passphrase")
+        self._next_step(
+            "Create five parties (three nodes, a coordinator, a client), each with its own seed and passphrase"
+        )
         cluster.create()
-        self._send("one roster: every owner would compare these twelve words")
+        self._next_step("Build the roster of their public keys; every owner would compare this fingerprint")
         words = cluster.accept_roster()
         self._note(" ".join(words))
-        self._send("four processes on loopback: the coordinator, and the nodes home, phone and offline")
+        self._next_step(
+            "Start four processes on loopback: the coordinator and the nodes home, phone and offline"
+        )
         cluster.start(COORDINATOR, *cluster.nodes)
-        self._send(f"key generation (ChillDKG): a {THRESHOLD}-of-3 key that never exists in one place")
+        self._next_step(
+            f"Generate a {THRESHOLD}-of-3 key (ChillDKG); the private key never exists on any one device"
+        )
         created = cluster.make_wallet(WALLET, THRESHOLD, tell=self._note)
         wallet = _wallet(cluster)
         address = wallet.address(WalletPath(0, 0))
-        self._note(f"first address {address}")
-        self._send("a private Bitcoin chain, judged by Bitcoin Core's validation code: fund that address")
+        self._note(f"first address: {address}")
+        self._next_step("Fund that address on a private chain that Bitcoin Core's validation code checks")
         coin = _fund(chain, address)
-        self._note(f"{coin.amount_sats:_}sat in block 1, buried under 100 more")
-        self._send(
-            f"pay {PAID_SATS:_}sat to a friend: home and phone agree by themselves, offline asks its owner"
+        self._note(f"received {coin.amount_sats:_}sat in block 1, then mined 100 more blocks")
+        self._next_step(
+            f"Pay {PAID_SATS:_}sat to a friend: home and phone approve automatically, offline asks its owner"
         )
         paid = self._pay(cluster, server)
-        self._send(
-            "mine it: Bitcoin's rules accept the block, and refuse one whose signature has a bit flipped"
-        )
+        self._next_step("Mine the payment, first with a corrupted signature and then as signed")
         block = self._mine(chain, bytes.fromhex(str(paid["transaction"])))
-        self._send(f"pay {STOLEN_SATS:_}sat to a stranger: every node looks for itself, and refuses")
+        self._next_step(f"Try to steal {STOLEN_SATS:_}sat: every node checks its own policy and refuses")
         refused = self._steal(cluster, wallet, chain, bytes.fromhex(str(paid["transaction"])))
         self._end(cluster)
         return {
@@ -164,11 +169,11 @@ class Demo:
         ).need()
         verdicts: list[object] = []
         for name in cluster.nodes:
-            own = _own_view(cluster, name, "approve", "ask")
-            codes = _texts(own["codes"])
-            verdicts.append({"node": name, "decision": str(own["decision"]), "codes": codes})
-            self._note(f"{name}: {own['decision']} ({', '.join(codes)})")
-        self._note(f"signed by two of three, and sent: {paid['txid']}")
+            verdict = _latest_verdict(cluster, name, "approve", "ask")
+            codes = verdict.codes
+            verdicts.append({"node": name, "decision": verdict.decision, "codes": codes})
+            self._note(f"{name}: {verdict.decision} ({', '.join(codes)})")
+        self._note(f"signed by 2 of 3 nodes and broadcast: {paid['txid']}")
         return {**paid, "transaction": server.sent[str(paid["txid"])].hex(), "verdicts": verdicts}
 
     def _mine(self, chain: RegtestChain, transaction: bytes) -> str:
@@ -177,11 +182,11 @@ class Demo:
         try:
             chain.mine([bytes(bad)])
         except ChainError:
-            self._note("with one bit of the signature flipped: refused")
+            self._note("with one bit of the signature flipped: block rejected")
         else:
-            raise ChainError("a block with a wrong signature was accepted")
+            raise ChainError("the chain accepted a block with an invalid signature")
         block = chain.mine([transaction])[::-1].hex()
-        self._note(f"as signed: accepted, block {chain.height} {block[:16]}…")
+        self._note(f"as signed: confirmed in block {chain.height} ({block[:16]}…)")
         return block
 
     def _steal(
@@ -199,13 +204,13 @@ class Demo:
             CLIENT, "sign", str(file), "--note", "urgent!!", "--timeout", "30s", passphrase=True
         )
         if done.code != Refused.exit_code:
-            raise ClusterError(f"the theft was not refused: exit code {done.code}")
+            raise ClusterError(f"the theft was not refused: `assent sign` exited with code {done.code}")
         verdicts: list[object] = []
         for name in cluster.nodes:
-            own = _own_view(cluster, name, "refuse")
-            reasons = _texts(own["reasons"])
-            verdicts.append({"node": name, "decision": str(own["decision"]), "reasons": reasons})
-            self._note(f"{name}: {own['decision']}")
+            verdict = _latest_verdict(cluster, name, "refuse")
+            reasons = verdict.reasons
+            verdicts.append({"node": name, "decision": verdict.decision, "reasons": reasons})
+            self._note(f"{name}: {verdict.decision}")
             for reason in reasons[:SHOWN_REASONS]:
                 self._note(f"    {reason}")
             if len(reasons) > SHOWN_REASONS:
@@ -220,9 +225,9 @@ class Demo:
         file.write_bytes(psbt)
         return file
 
-    # What the person sees.
+    # Narration.
 
-    def _send(self, text: str) -> None:
+    def _next_step(self, text: str) -> None:
         self._step += 1
         self.tell(f"[{self._step}/{self.STEPS}] {text}")
 
@@ -233,14 +238,12 @@ class Demo:
 
     def _end(self, cluster: LocalCluster) -> None:
         self.tell("")
-        self.tell(
-            f"Done in {time.monotonic() - self._started:.0f} s. The processes have ended, the files are in"
-        )
+        self.tell(f"Done in {time.monotonic() - self._started:.0f} s. The demo's files remain in")
         self.tell(f"  {self.root}")
         self.tell("Try next:")
         self.tell(f"  assent descriptor --datadir {cluster.datadir(CLIENT)}")
         self.tell(f"  assent policy show --datadir {cluster.datadir('phone')}")
-        self.tell("  docs/tutorial.md: the same on your own devices")
+        self.tell("  assent pages tutorial   (how to set this up on your own devices)")
 
 
 def _fund(chain: RegtestChain, address: str) -> Coin:
@@ -251,34 +254,24 @@ def _fund(chain: RegtestChain, address: str) -> Coin:
 
 
 def _wallet(cluster: LocalCluster) -> PublicWallet:
-    """The public wallet, from what a node shows of it."""
-    wallets = cluster.ask("home", {"do": "wallets"})["wallets"]
-    assert isinstance(wallets, list)
-    shown = wallets[0]
+    """Return the wallet's public data, as a node reports it."""
+    wallet = cluster.node("home").wallets()[0]
     return PublicWallet.of_key(
-        Network.REGTEST, bytes.fromhex(shown["wallet_key"]), bytes.fromhex(shown["chain_code"])
+        Network.REGTEST, bytes.fromhex(wallet.wallet_key), bytes.fromhex(wallet.chain_code)
     )
 
 
-def _own_view(cluster: LocalCluster, name: str, *decisions: str) -> Mapping[str, object]:
-    """A node's own view of the newest request it decided so; its reasons it tells only its owner."""
+def _latest_verdict(cluster: LocalCluster, name: str, *decisions: str) -> RequestShown:
+    """Wait for the node's latest request with one of these decisions. Only the node's owner can see the reasons."""
     deadline = time.monotonic() + 10
     while time.monotonic() < deadline:
-        found = cluster.ask(name, {"do": "find", "prefix": ""})["found"]
-        assert isinstance(found, list)
-        decided = [entry for entry in found if entry.get("decision") in decisions]
-        if decided:
-            view: Mapping[str, object] = decided[-1]
-            return view
+        for entry in reversed(cluster.node(name).find("")):
+            if isinstance(entry, RequestShown) and entry.decision in decisions:
+                return entry
         time.sleep(0.1)
-    raise ClusterError(f"{name} has not decided about the request")
-
-
-def _texts(value: object) -> list[str]:
-    assert isinstance(value, list)
-    return [str(part) for part in value]
+    raise ClusterError(f"node {name} did not decide on the request within 10 s")
 
 
 def _signature(transaction: bytes) -> str:
-    """The one signature of a transaction with one key path input: the first witness item."""
+    """Return the signature (hex) of a transaction with a single key path input: its only witness item."""
     return transaction[-4 - 64 : -4].hex()

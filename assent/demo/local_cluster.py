@@ -1,7 +1,7 @@
-"""A whole cluster on this machine, made by the very commands a person types: for the demo, the bench and the tests.
+"""A whole cluster on this machine, set up with the real commands. The demo, benchmarks and tests use it.
 
-Every party has a directory of its own, as if on its own machine, and every node and the coordinator is a process
-of its own. The one thing that no real set-up has is a passphrase in a file beside the data.
+Each party has its own directory, and each node and coordinator is a separate process. The only difference from
+a real set-up is that the passphrases are stored in files next to the data.
 """
 
 from __future__ import annotations
@@ -12,14 +12,18 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
 from typing import IO, Self
 
+from msgspec import to_builtins
+
 from assent._device.program import program
+from assent.node import Node
+from cluster.admin.pending import CopyAwaited, Matter, WalletProposed
 from cluster.errors import ClusterError, StateError, error_of
 from cluster.process.control_socket import control_call
 from cluster.storage.datadir import DataDir
@@ -35,36 +39,37 @@ READY_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """How one command ended: its exit code, its JSON object, and what it said to the person."""
+    """A finished command: its exit code, its JSON output and its stderr."""
 
     code: int
     facts: Mapping[str, object]
     talk: str
 
     def need(self) -> Mapping[str, object]:
-        """The facts; raises the error that the command reported when it failed."""
+        """Return the JSON output. If the command failed, raise the error that it reported."""
         if self.code:
             error = self.facts.get("error")
             kind = error.get("kind", "") if isinstance(error, dict) else ""
+            code = error.get("code", "") if isinstance(error, dict) else ""
             text = error.get("text", "") if isinstance(error, dict) else self.talk.strip()[-300:]
-            raise error_of(str(kind), str(text) or f"the command ended with {self.code}")
+            raise error_of(str(kind), str(text) or f"the command exited with code {self.code}", str(code))
         return self.facts
 
 
 @dataclass(slots=True)
 class LocalCluster:
-    """Parties below one directory; use it as a context manager, or call `close`.
+    """A cluster whose parties live under one directory. Use it as a context manager, or call `close`.
 
     Args:
-        root: where everything goes; one directory a party.
-        profiles: the policy (YAML text) of each node, by its name.
-        kdf_memory_mib: what the key derivation takes; the default is the real one.
-        people: the roles of each person, by name.
-        spares: the names of further coordinators.
-        clients: the names of further clients.
-        endpoint: where the first coordinator is reached; a free port of the loopback address if empty.
-        bind: where it listens, if not there.
-        popen: begins a process, as `subprocess.Popen` does.
+        root: the parent of the parties' data directories.
+        profiles: each node's policy (YAML text), by node name.
+        kdf_memory_mib: memory for the passphrases' key derivation; None uses the production default.
+        people: each approver's roles, by name.
+        spares: the names of additional coordinators.
+        clients: the names of additional clients.
+        endpoint: the first coordinator's endpoint; if empty, a free port on loopback.
+        bind: the address that it listens on, if that differs from `endpoint`.
+        popen: starts a process, like `subprocess.Popen`.
     """
 
     root: Path
@@ -80,36 +85,36 @@ class LocalCluster:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """The names of the nodes, in the order of the roster."""
+        """The names of the nodes, in roster order."""
         return tuple(self.profiles)
 
     def datadir(self, name: str) -> Path:
-        """A party's own directory."""
+        """Return the `--datadir` of the party `name`."""
         return self.root / name
 
     # Commands.
 
     def program(self, name: str) -> list[str]:
-        """What starts the program of a party; a test may put another in its place."""
+        """Return the command line that starts `assent` for the party `name`. Tests override this."""
         del name
         return program()
 
     def words(self, name: str, *words: str, passphrase: bool = False) -> list[str]:
-        """What a person would type, to the letter."""
-        typed = [*self.program(name), *words, "--datadir", str(self.datadir(name))]
-        return [*typed, "--passphrase-file", str(self._passphrase_file(name))] if passphrase else typed
+        """Return the full command line that runs `words` as the party `name`."""
+        command = [*self.program(name), *words, "--datadir", str(self.datadir(name))]
+        return [*command, "--passphrase-file", str(self._passphrase_file(name))] if passphrase else command
 
     def run(self, name: str, *words: str, passphrase: bool = False, timeout_s: float = 120) -> Done:
-        """Run one command of one party to its end."""
+        """Run a command as the party `name` and wait for its result."""
         return self.finish(self._opened(self.words(name, *words, passphrase=passphrase)), timeout_s)
 
     def begin(self, name: str, *words: str) -> subprocess.Popen[bytes]:
-        """Begin a command that waits for others; `finish` takes its end."""
+        """Start a command as the party `name`, with its passphrase, without waiting. Pass the process to `finish`."""
         return self._opened(self.words(name, *words, passphrase=True))
 
     @staticmethod
     def finish(process: subprocess.Popen[bytes], timeout_s: float = 120) -> Done:
-        """The end of a command that was begun."""
+        """Wait for a started command and return its result. Kill it if the timeout expires."""
         try:
             out, err = process.communicate(timeout=timeout_s)
         except subprocess.TimeoutExpired:
@@ -118,42 +123,52 @@ class LocalCluster:
         return _done(process.returncode, out, err)
 
     def _opened(
-        self, typed: Sequence[str], errors: IO[bytes] | int = subprocess.PIPE
+        self, command: Sequence[str], errors: IO[bytes] | int = subprocess.PIPE
     ) -> subprocess.Popen[bytes]:
-        return self.popen([*typed, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
+        return self.popen(
+            [*command, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors
+        )
+
+    def node(self, name: str) -> Node:
+        """Return the owner's interface to the running node `name`."""
+        return Node(DataDir(self.datadir(name), NETWORK))
 
     def ask(self, name: str, request: Mapping[str, object]) -> Mapping[str, object]:
-        """Ask a running party through its control socket."""
+        """Send a raw request to a running party's control socket and return the reply."""
         return control_call(DataDir(self.datadir(name), NETWORK).control_socket, request, 10)
 
     def _passphrase_file(self, name: str) -> Path:
         return self.root / f"{name}.passphrase"
 
-    # Making the cluster.
+    # Setting up the cluster.
 
     def create(self) -> None:
-        """Seeds, directories and public parts of all parties; the seed words are shown to nobody."""
+        """Run `assent init` for every party. The seed phrases are discarded."""
         self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
-        orders = {name: ["--role", "node", "--policy", str(self._profile(name))] for name in self.nodes}
+        options = {name: ["--role", "node", "--policy", str(self._profile(name))] for name in self.nodes}
         for name in (COORDINATOR, *self.spares):
-            orders[name] = ["--role", "coordinator", "--listen", f"tcp://127.0.0.1:{_free_port()}"]
+            options[name] = ["--role", "coordinator", "--listen", f"tcp://127.0.0.1:{_free_port()}"]
         if self.endpoint:
             bind = ["--bind", self.bind] if self.bind else []
-            orders[COORDINATOR] = ["--role", "coordinator", "--listen", self.endpoint, *bind]
-        orders |= {name: ["--role", "client"] for name in (CLIENT, *self.clients)}
+            options[COORDINATOR] = ["--role", "coordinator", "--listen", self.endpoint, *bind]
+        options |= {name: ["--role", "client"] for name in (CLIENT, *self.clients)}
         for name, roles in self.people.items():
-            orders[name] = ["--role", "person", *(word for role in roles for word in ("--person-role", role))]
+            options[name] = [
+                "--role",
+                "person",
+                *(argument for role in roles for argument in ("--person-role", role)),
+            ]
         memory = [] if self.kdf_memory_mib is None else ["--kdf-memory", str(self.kdf_memory_mib)]
 
         def init(name: str) -> None:
             _write_private(self._passphrase_file(name), f"the passphrase of {name}\n")
-            words = ["init", "--name", name, "--network", NETWORK, *orders[name], *memory]
-            self.run(name, *words, passphrase=True).need()
+            arguments = ["init", "--name", name, "--network", NETWORK, *options[name], *memory]
+            self.run(name, *arguments, passphrase=True).need()
 
-        self._each(orders, init)
+        self._each(options, init)
 
     def accept_roster(self) -> Sequence[str]:
-        """One roster of all parties, accepted by each; its twelve words."""
+        """Build the roster, accept it as every party, and return its fingerprint."""
         parties = (*self.nodes, COORDINATOR, *self.spares, CLIENT, *self.clients, *self.people)
         file = self.root / "roster.json"
         parts = [str(self.datadir(name) / NETWORK / "public.json") for name in parties]
@@ -169,35 +184,38 @@ class LocalCluster:
         """Run `wallet create` with the options in `more`, approve and back up as each owner, and return its JSON."""
         process = self.begin(CLIENT, "wallet", "create", "--name", name, "--threshold", str(threshold), *more)
         try:
-            for kind in ("wallet", "copy"):
-                waiting = set(self.nodes)
-                while waiting:
-                    if process.poll() not in {None, 0}:
-                        self.finish(process).need()
-                    for node in sorted(waiting):
-                        found = [entry for entry in self.pending(node) if entry["kind"] == kind]
-                        if found:
-                            if kind == "wallet":
-                                self.approve(node, str(found[0]["id"]))
-                            else:
-                                self._confirm_copy(node, name)
-                            tell(f"{node}: {'agreed' if kind == 'wallet' else 'copy made and confirmed'}")
-                            waiting.discard(node)
-                    time.sleep(0.05)
+            for node, proposal in self._each_pending(process, WalletProposed):
+                self.approve(node, proposal.id)
+                tell(f"{node}: the owner approved the new wallet")
+            for node, _ in self._each_pending(process, CopyAwaited):
+                self._confirm_copy(node, name)
+                tell(f"{node}: the owner saved and verified the backup")
             return self.finish(process).need()
         finally:
             if process.poll() is None:
                 process.kill()
                 process.wait()
 
+    def _each_pending(
+        self, client: subprocess.Popen[bytes], kind: type[Matter]
+    ) -> Iterator[tuple[str, Matter]]:
+        """Yield each node once, as soon as it has a pending item of this kind. Raise the error if `client` fails."""
+        waiting = set(self.nodes)
+        while waiting:
+            if client.poll() not in {None, 0}:
+                self.finish(client).need()
+            for name in sorted(waiting):
+                if entries := [entry for entry in self.node(name).pending() if isinstance(entry, kind)]:
+                    waiting.discard(name)
+                    yield name, entries[0]
+            time.sleep(0.05)
+
     def pending(self, name: str) -> list[Mapping[str, object]]:
-        """What waits for a node's owner."""
-        found = self.ask(name, {"do": "pending"})["pending"]
-        assert isinstance(found, list)
-        return found
+        """Return what waits for the approval of a node's owner, as JSON objects."""
+        return [to_builtins(entry) for entry in self.node(name).pending()]
 
     def approve(self, name: str, subject: str) -> None:
-        """A node's owner says yes."""
+        """Approve the request with the id `subject` as the owner of the node `name`."""
         self.run(name, "approve", subject, passphrase=True).need()
 
     def _confirm_copy(self, name: str, wallet: str) -> None:
@@ -208,7 +226,7 @@ class LocalCluster:
     # Processes.
 
     def start(self, *names: str, more: Sequence[str] = ()) -> None:
-        """Start nodes or the coordinator, and wait until each is ready; `more` is what else each is told."""
+        """Start nodes or coordinators with the extra arguments `more`, and wait until each is ready."""
         for name in names:
             role = "coordinator" if name in {COORDINATOR, *self.spares} else "node"
             log = self.root / f"{name}.log"
@@ -223,10 +241,10 @@ class LocalCluster:
         line = process.stdout.readline()
         if not line or not json.loads(line).get("ready"):
             log = (self.root / f"{name}.log").read_text(encoding="utf-8", errors="replace")
-            raise StateError(f"{name} did not start: {log.strip().splitlines()[-1:] or 'no word'}")
+            raise StateError(f"{name} did not start: {log.strip().splitlines()[-1:] or 'no output'}")
 
     def stop(self, *names: str, kill: bool = False) -> None:
-        """End processes: politely, or as a power cut would."""
+        """Stop processes with SIGTERM, or with SIGKILL to simulate a power cut."""
         for name in names:
             self.running[name].send_signal(signal.SIGKILL if kill else signal.SIGTERM)
         for name in names:
@@ -240,7 +258,7 @@ class LocalCluster:
                 process.stdout.close()
 
     def close(self) -> None:
-        """End everything that runs; the files stay."""
+        """Stop all running processes. The files are kept."""
         self.stop(*self.running)
 
     def __enter__(self) -> Self:
@@ -251,18 +269,16 @@ class LocalCluster:
     ) -> None:
         self.close()
 
-    # Small things.
-
     def _profile(self, name: str) -> Path:
         file = self.root / f"{name}.policy.yaml"
         file.write_text(self.profiles[name], encoding="utf-8")
         return file
 
     @staticmethod
-    def _each(names: Sequence[str] | Mapping[str, object], act: Callable[[str], object]) -> None:
-        """Do it for each, two at a time: a key derivation takes 256 MiB."""
+    def _each(names: Sequence[str] | Mapping[str, object], action: Callable[[str], object]) -> None:
+        """Call `action` for each name, only two at a time because a key derivation takes 256 MiB."""
         with ThreadPoolExecutor(2) as pool:
-            for result in [pool.submit(act, name) for name in names]:
+            for result in [pool.submit(action, name) for name in names]:
                 result.result()
 
 
@@ -270,7 +286,7 @@ def _done(code: int, out: bytes, err: bytes) -> Done:
     try:
         facts = json.loads(out) if out.strip() else {}
     except ValueError:
-        raise ClusterError("a command printed something that is no JSON") from None
+        raise ClusterError("a command's output is not valid JSON") from None
     return Done(code, facts, err.decode(errors="replace"))
 
 

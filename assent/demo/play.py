@@ -1,4 +1,4 @@
-"""A chain for trying things: it pays an address, and puts each transaction that it is given into a block."""
+"""The chain of `assent regtest`: it funds an address and mines every transaction that is broadcast to it."""
 
 from __future__ import annotations
 
@@ -15,47 +15,48 @@ from taproot import Network, address_to_script
 __all__ = ["play"]
 
 AGE_S = 36 * 3_600
-"""The chain begins so long ago: each block takes ten minutes of it, and none may lie in the future."""
+"""Age of the chain's first block, in seconds. Blocks are ten minutes apart, and none may be in the future."""
 
-LOOK_S = 0.3
+POLL_S = 0.3
 
 
 def play(
-    folder: Path, port: int, address: str, tell: Callable[[str], None], ready: Callable[[str], None]
+    folder: Path, port: int, address: str, report: Callable[[str], None], ready: Callable[[str], None]
 ) -> None:
-    """Serve the chain in this folder on loopback until interrupted; `ready` is given where it is.
+    """Serve the chain stored in `folder` on loopback until interrupted.
 
-    An empty address is paid nothing. A coin is paid each time, and can be spent at once.
+    Each run funds `address`, unless it is empty, with one coin that is spendable at once. `report` receives a
+    line for each funding and block, and `ready` receives the server's URL.
     """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (
-        RegtestChain(folder / "chain", _begun(folder / "begun")) as chain,
+        RegtestChain(folder / "chain", _start_time(folder / "begun")) as chain,
         ChainServer(chain, port) as server,
     ):
         if address:
             with server.turn:
                 _, _, sats = chain.fund(address_to_script(address, Network.REGTEST))
-            tell(f"paid {sats:_}sat to {address}")
+            report(f"paid {sats:_}sat to {address}")
         ready(server.url)
         mined: set[str] = set()
         while True:
-            for txid in [one for one in server.sent if one not in mined]:
+            for txid in [txid for txid in server.sent if txid not in mined]:
                 mined.add(txid)
                 with server.turn:
-                    _mine(chain, server, txid, tell)
-            time.sleep(LOOK_S)
+                    _mine(chain, server, txid, report)
+            time.sleep(POLL_S)
 
 
-def _mine(chain: RegtestChain, server: ChainServer, txid: str, tell: Callable[[str], None]) -> None:
+def _mine(chain: RegtestChain, server: ChainServer, txid: str, report: Callable[[str], None]) -> None:
     try:
         chain.mine([server.sent[txid]])
-        tell(f"block {chain.height}: {txid}")
-    except ChainError as refused:
-        tell(f"{txid}: {refused}")
+        report(f"block {chain.height}: {txid}")
+    except ChainError as error:
+        report(f"{txid}: {error}")
 
 
-def _begun(file: Path) -> int:
-    """When the chain in this folder began."""
+def _start_time(file: Path) -> int:
+    """Return the chain's start time, which the first run stores in `file`."""
     if not file.exists():
         write_public(file, str(int(time.time()) - AGE_S).encode())
     return int(read_file(file))

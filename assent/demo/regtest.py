@@ -1,7 +1,7 @@
-"""A private Bitcoin chain inside this process, judged by Bitcoin Core's own validation code (py-bitcoinkernel).
+"""A private regtest chain in this process, validated by Bitcoin Core's own code (py-bitcoinkernel).
 
-For `assent demo` and the tests: it mines on regtest, where a block costs two hashes on average, and the
-kernel decides what is valid. Nothing here decides; nothing here is used on a real network.
+The demo and the tests use it. This module only builds and mines blocks, at two hashes each on average; the
+kernel decides what is valid. It is never used on a real network.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _FINAL = b"\xff\xff\xff\xff"
 
 
 class RegtestChain:
-    """A regtest chain in a directory of its own. Use it as a context manager, or call `close`.
+    """A regtest chain stored in its own directory. Use it as a context manager, or call `close`.
 
     Raises:
         ConfigError: py-bitcoinkernel is not installed.
@@ -36,7 +36,7 @@ class RegtestChain:
     """
 
     def __init__(self, datadir: Path, begun_s: int = _GENESIS_TIME) -> None:
-        """`begun_s` is when its blocks begin, one every ten minutes."""
+        """Open or create the chain. Block timestamps start at `begun_s` (Unix time) and are ten minutes apart."""
         self._kernel, self._begun_s = _load_kernel(), begun_s
         self._verdicts: list[str] = []
         datadir.mkdir(parents=True, exist_ok=True)
@@ -46,11 +46,11 @@ class RegtestChain:
                 datadir, self._kernel.ChainType.REGTEST, validation_callbacks=callbacks
             )
         except Exception as fault:
-            raise ChainError(f"the regtest chain in {datadir} does not open: {fault}") from fault
+            raise ChainError(f"cannot open the regtest chain in {datadir}: {fault}") from fault
 
     @property
     def height(self) -> int:
-        """The height of the tip; the genesis block has 0."""
+        """The height of the tip. The genesis block has height 0."""
         return int(self._manager.get_active_chain().height)
 
     @property
@@ -64,13 +64,13 @@ class RegtestChain:
         return self.tip[::-1].hex()
 
     def mine(self, transactions: Sequence[bytes] = (), *, script: bytes = b"\x51") -> bytes:
-        """Mine one block with these transactions (raw, with witness); its reward goes to `script`.
+        """Mine one block with these raw transactions (with witnesses), and pay its reward to `script`.
 
         Returns:
             The block hash (32 bytes, internal order).
 
         Raises:
-            ChainError: Bitcoin's rules refuse a transaction or the block; the chain stays as it was.
+            ChainError: a transaction or the block violates consensus rules. The chain is unchanged.
         """
         height = self.height + 1
         txids = [self.txid(transaction) for transaction in transactions]
@@ -81,23 +81,25 @@ class RegtestChain:
         self._submit(block)
         block_hash = _double_sha256(header)
         if self.tip != block_hash:
-            raise ChainError(f"Bitcoin's rules refuse block {height}: {self._verdict()}")
+            raise ChainError(
+                f"block {height} violates consensus rules: {self._verdict()}", code="invalid-block"
+            )
         return block_hash
 
     def _time_s(self, height: int) -> int:
-        """Ten minutes after the block before, until the chain reaches the present: Core refuses future blocks."""
+        """Return a block's timestamp: ten minutes after the previous one, but never ahead, which Core would reject."""
         planned_s, now_s = self._begun_s + height * _SPACING, int(time.time())
         if planned_s <= now_s:
             return planned_s
         return max(now_s, int.from_bytes(self.header(height - 1)[68:72], "little") + 1)
 
     def mine_empty(self, count: int, *, script: bytes = b"\x51") -> None:
-        """Mine a number of blocks without transactions."""
+        """Mine `count` empty blocks."""
         for _ in range(count):
             self.mine(script=script)
 
     def fund(self, script: bytes) -> tuple[bytes, int, int]:
-        """Mine one block whose reward pays `script`, and bury it so deep that it can be spent.
+        """Mine a block whose reward pays `script`, then enough blocks for the coinbase to mature.
 
         Returns:
             The coin: transaction id (32 bytes, internal order), output index, amount in satoshis.
@@ -109,29 +111,25 @@ class RegtestChain:
         return _double_sha256(_without_witness(coinbase)), 0, _subsidy(height)
 
     def txid(self, transaction: bytes) -> bytes:
-        """The id of a raw transaction (32 bytes, internal order), by Bitcoin Core's own reading.
-
-        Raises:
-            ChainError: it is not a transaction.
-        """
+        """Return a raw transaction's id (32 bytes, internal order). Raise ChainError if Core cannot parse it."""
         try:
             return bytes(self._kernel.Transaction(transaction).txid)
         except Exception as fault:
-            raise ChainError(f"that is not a transaction: {fault}") from fault
+            raise ChainError(f"malformed transaction: {fault}", code="malformed-transaction") from fault
 
     def transactions(self, height: int) -> tuple[bytes, ...]:
-        """The raw transactions of the block at a height, as stored."""
+        """Return the raw transactions of the block at `height`."""
         entry = self._manager.get_active_chain().block_tree_entries[height]
         block = self._manager.blocks[entry]
         return tuple(bytes(transaction) for transaction in block.transactions)
 
     def header(self, height: int) -> bytes:
-        """The header of the block at a height (80 bytes)."""
+        """Return the 80-byte header of the block at `height`."""
         entry = self._manager.get_active_chain().block_tree_entries[height]
         return bytes(self._manager.blocks[entry])[:80]
 
     def close(self) -> None:
-        """Let go of the directory. Safe to repeat."""
+        """Release the directory. Calling this twice is safe."""
         self._manager = None
 
     def __enter__(self) -> RegtestChain:
@@ -150,7 +148,9 @@ class RegtestChain:
         try:
             self._manager.process_block(self._kernel.Block(block))
         except Exception as fault:
-            raise ChainError(f"Bitcoin's rules refuse the block: {self._verdict()} ({fault})") from fault
+            raise ChainError(
+                f"the block violates consensus rules: {self._verdict()} ({fault})", code="invalid-block"
+            ) from fault
 
     def _on_checked(self, _user_data: Any, _block: Any, state: Any) -> None:
         self._verdicts.append(f"{state.validation_mode.name} {state.block_validation_result.name}")
@@ -164,7 +164,8 @@ def _load_kernel() -> Any:
         import pbk
     except ImportError as fault:
         raise ConfigError(
-            "the demo needs Bitcoin Core's validation code: install Assent with its extra, assent[demo]"
+            "the demo needs Bitcoin Core's validation code; install the extra `assent[demo]`",
+            code="missing-extra",
         ) from fault
     return pbk
 
@@ -184,7 +185,7 @@ def _compact_size(number: int) -> bytes:
 
 
 def _push_height(height: int) -> bytes:
-    """The height as BIP 34 wants it at the start of the coinbase script."""
+    """Encode the height for the start of the coinbase script (BIP 34)."""
     if height <= 16:
         return bytes([0x50 + height])
     size = (height.bit_length() + 8) // 8
@@ -199,13 +200,13 @@ def _merkle_root(level: list[bytes]) -> bytes:
 
 
 def _witness_commitment(transactions: Sequence[bytes]) -> bytes:
-    """The output script that commits to all witnesses (BIP 141). The coinbase counts as zeros."""
+    """Return the output script that commits to all witnesses (BIP 141). The coinbase's wtxid counts as zeros."""
     root = _merkle_root([bytes(32), *map(_double_sha256, transactions)])
     return bytes.fromhex("6a24aa21a9ed") + _double_sha256(root + _WITNESS_RESERVED)
 
 
 def _coinbase(height: int, script: bytes, commitment: bytes) -> bytes:
-    """A coinbase that claims the subsidy and leaves the fees."""
+    """Build a coinbase transaction that claims the subsidy but not the fees."""
     unlocking = _push_height(height) + b"\x00"
     outputs = b"".join(
         amount.to_bytes(8, "little") + _compact_size(len(locking)) + locking
@@ -217,7 +218,7 @@ def _coinbase(height: int, script: bytes, commitment: bytes) -> bytes:
 
 
 def _without_witness(coinbase: bytes) -> bytes:
-    """The same coinbase as its id hashes it: no marker, no flag, no 34 bytes of witness."""
+    """Return the coinbase as its txid hashes it: without the marker, the flag and the 34 witness bytes."""
     return coinbase[:4] + coinbase[6:-38] + coinbase[-4:]
 
 

@@ -62,7 +62,7 @@ def test_a_key_path_spend_is_mined(chain: RegtestChain, version: int, sighash_ty
     for at in (-70, -10):  # into a signature of the last input
         bad = bytearray(final.tx)
         bad[at] ^= 1
-        with pytest.raises(ChainError, match="refuse"):
+        with pytest.raises(ChainError, check=lambda error: error.code == "invalid-block"):
             chain.mine([bytes(bad)])
         assert (chain.height, chain.tip) == (height, tip)
     block_hash = chain.mine([final.tx])
@@ -97,7 +97,7 @@ def test_a_chain_survives_its_process_and_garbage(tmp_path: Path) -> None:
     with RegtestChain(tmp_path / "a" / "b") as chain:
         chain.mine_empty(3)
         tip = chain.tip
-        with pytest.raises(ChainError, match="not a transaction"):
+        with pytest.raises(ChainError, check=lambda error: error.code == "malformed-transaction"):
             chain.mine([b"\x00\x01"])
         assert chain.height == 3
     with RegtestChain(tmp_path / "a" / "b") as again:
