@@ -7,7 +7,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
 
-from assent.cli.call import Call
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
 from cluster.records.journal import note
@@ -38,11 +37,11 @@ class SwapsDamaged(Event, frozen=True):
         )
 
 
-def swaps_of_file(progress: Progress | Call, path: Path) -> list[bytes]:
+def swaps_of_file(progress: Progress, path: Path) -> list[bytes]:
     """Return the intact swap terms in a backup file. Damaged swaps are only reported, so they never block recovery."""
     intact, damaged = swaps_in(read_brought(path, max_bytes=MAX_FILE_BYTES))
     if damaged:
-        (progress if callable(progress) else progress.output.report)(SwapsDamaged(str(path), damaged))
+        progress(SwapsDamaged(str(path), damaged))
     return intact
 
 

@@ -1,4 +1,7 @@
-"""The anchor that `assent init` or `recover --anchor PATH` gives a node: looked at first, and made first."""
+"""Choose and create a new node's anchor: a small file, ideally on another disk, that holds its log head.
+
+With an anchor, a node can detect a rollback of its data directory without asking its peers.
+"""
 
 from __future__ import annotations
 
@@ -10,43 +13,50 @@ from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
 
+from assent._device.events import AnchorOnDataDisk, NoAnchor
+from assent.events import Progress
 from cluster.errors import StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
 from cluster.storage.anchor import Anchor, check_anchor_place
 from cluster.storage.datadir import DataDir
 
-__all__ = ["anchor_advice", "anchor_beside", "anchor_command", "anchored", "check_anchor_path", "new_anchor"]
-
-_NONE = (
-    "It has no anchor, a small file that says how far its records have come: after each restart it signs nothing until "
-    "its peers have answered. For one on another disk: --anchor here, or `anchor:` in its config.yaml."
-)
-
-_SAME_DISK = (
-    "Its anchor is on the disk of its data directory: it starts without its peers, but whoever puts back that disk "
-    "puts back both. Another disk is better."
-)
+__all__ = [
+    "anchor_beside",
+    "anchor_command",
+    "anchored",
+    "check_anchor_path",
+    "is_on_data_disk",
+    "new_anchor",
+    "report_anchor",
+]
 
 
 def new_anchor(path: str, role: str, datadir: DataDir) -> str:
-    """Where a new node's anchor is to be, "" for none; UsageError or StateError where none can be."""
+    """Validate the path for a new node's anchor and return it normalised. An empty path means no anchor.
+
+    Raise UsageError or StateError if an anchor cannot be created there.
+    """
     if not path:
         return ""
     if role != "node":
-        raise UsageError("only a node has an anchor: --anchor is for --role node")
+        raise UsageError("--anchor is only for --role node", code="conflicting-options")
     check_anchor_path(path)
     anchor = Path(os.path.normpath(path))
     if datadir.path.absolute() in anchor.parents:
-        raise UsageError("--anchor: not inside the data directory, with which it would be put back")
+        raise UsageError(
+            "--anchor must be outside the data directory, or a rollback would restore both",
+            code="invalid-anchor-path",
+        )
     check_anchor_place(anchor)
     return str(anchor)
 
 
 def anchor_beside(datadir: DataDir) -> str:
-    """A new file for an anchor beside a node's records, where `assent start` has it; "" where none can be.
+    """Return an unused anchor path next to the data directory, as `assent start` chooses it, or "" if none
+    works.
 
-    An anchor that lies there is left alone: it belongs to earlier records, which may only have been moved away.
+    Existing anchors are never reused: they belong to earlier records, which may only have been moved.
     """
     names = (f"{datadir.network}{f'-{number}' if number > 1 else ''}.anchor" for number in count(1))
     free = next(name for name in names if not os.path.lexists(datadir.root / name))
@@ -57,20 +67,29 @@ def anchor_beside(datadir: DataDir) -> str:
 
 
 def anchor_command(anchor: str, datadir: DataDir) -> str:
-    """What to type so that a node without an anchor writes this one, once its records are vouched for."""
+    """Return the shell command that adds `anchor` to a node's config.yaml.
+
+    The node creates the file once its peers have confirmed its records.
+    """
     setting = f"anchor: {json.dumps(anchor, ensure_ascii=False)}"
     return f"echo {shlex.quote(setting)} >> {shlex.quote(str(datadir.config_file))}"
 
 
 def check_anchor_path(path: str) -> None:
-    """UsageError unless a path can stand in config.yaml: whole, and readable."""
+    """Raise UsageError unless `path` is absolute and printable, as config.yaml requires."""
     if not path.startswith("/") or not path.isprintable():
-        raise UsageError("--anchor: write the full path of a file, like /media/key/home.anchor")
+        raise UsageError(
+            "--anchor must be an absolute file path, such as /media/key/home.anchor",
+            code="invalid-anchor-path",
+        )
 
 
 @contextmanager
 def anchored(config: Config, seed: Seed) -> Iterator[None]:
-    """The anchor, made first, so that a disk that refuses leaves nothing; and gone again if the rest fails."""
+    """Create the configured anchor before the block runs, and delete it if the block fails.
+
+    Creating it first means that an unwritable disk leaves no data directory behind.
+    """
     if not config.anchor:
         yield
         return
@@ -83,9 +102,14 @@ def anchored(config: Config, seed: Seed) -> Iterator[None]:
         raise
 
 
-def anchor_advice(config: Config, datadir: DataDir) -> str:
-    """What a node's owner should know of its anchor, in a line; "" where it is as it should be."""
+def is_on_data_disk(anchor: str, datadir: DataDir) -> bool:
+    """Return True if the anchor's directory and the data directory are on the same file system."""
+    return os.stat(Path(anchor).parent).st_dev == os.stat(datadir.path).st_dev
+
+
+def report_anchor(config: Config, datadir: DataDir, progress: Progress) -> None:
+    """Report a warning if the node has no anchor, or keeps it on the same disk as its data."""
     if not config.anchor:
-        return _NONE
-    same = os.stat(Path(config.anchor).parent).st_dev == os.stat(datadir.path).st_dev
-    return _SAME_DISK if same else ""
+        progress(NoAnchor())
+    elif is_on_data_disk(config.anchor, datadir):
+        progress(AnchorOnDataDisk())

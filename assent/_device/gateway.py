@@ -1,4 +1,4 @@
-"""From what config.yaml says of a door to an open one; loaded only where one is wanted."""
+"""Start the gateway that `door:` in config.yaml describes. Imported only if a gateway or notifier is configured."""
 
 from __future__ import annotations
 
@@ -28,12 +28,13 @@ PUSH_FILE = "push.json"
 
 
 def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
-    """Everything that the section names, read; ConfigError or UsageError says what is wrong."""
+    """Validate the gateway's configuration and load the files that it names. Raise ConfigError or UsageError."""
     gateway.check()
     if gateway.serves_page and network not in TRYING:
         raise ConfigError(
-            f"on {network} no door serves the page: who breaks in there would have the phone's share too. "
-            "`assent phone publish DIR` writes it for a web host"
+            f"the gateway cannot serve the phone app on {network}, because an attacker who controls this machine could "
+            "then steal the phone's share too; run `assent phone publish DIR` and put the files on a web host",
+            code="phone-app-not-allowed",
         )
     host, port = listening(gateway.listen)
     return GatewayAddress(
@@ -51,37 +52,43 @@ def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
 def open_phones(
     gateway: GatewayConfig | None, party: Party, trouble: Callable[[str], None]
 ) -> Iterator[Beside]:
-    """What a coordinator has beside its ordinary line, while the block runs: a door, if one is named, and a bell."""
+    """Run a coordinator's push notifier, and its gateway if one is configured, for the duration of the block.
+
+    `trouble` receives the reason whenever a notification fails.
+    """
     roster = party.need_roster()
     names = {peer.identity: peer.name for peer in (*roster.nodes, *roster.clients, *roster.people)}
     with ExitStack() as stack:
         push, phones = None, None
         if gateway is not None:
-            place = gateway_address(gateway, roster.network)
+            address = gateway_address(gateway, roster.network)
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
             parcels, phone_request = Parcels(party.datadir.path), partial(_phone_request, party.datadir)
             phones = stack.enter_context(
-                Phones(place, party.part.identity, names, push, parcels, phone_request)
+                Phones(address, party.part.identity, names, push, parcels, phone_request)
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)
         yield Beside(phones, push_notifier.attend)
 
 
-def _phone_request(coordinator: DataDir, question: bytes) -> bytes:
-    """Take a phone's question to the client beside this coordinator."""
+def _phone_request(coordinator: DataDir, request: bytes) -> bytes:
+    """Forward a phone's request to the phone service on this device, and return the reply."""
     client = DataDir(coordinator.root.parent, coordinator.network).beside("client")
     try:
         return bytes.fromhex(
-            str(control_call(client.control_socket, {"errand": question.hex()}, 50)["answer"])
+            str(control_call(client.control_socket, {"errand": request.hex()}, 50)["answer"])
         )
     except StateError:
-        raise StateError("its wallet does not answer phones: start it with `assent run`") from None
+        raise StateError(
+            "the wallet service for phones is not running; run `assent run` on the first device",
+            code="not-running",
+        ) from None
     except Waiting:
-        raise Waiting("its wallet still reads the chain: try again in a while") from None
+        raise Waiting("the wallet is still syncing with the chain; try again later", code="syncing") from None
 
 
 def _contact(page: str) -> str:
-    """Whom a push service may ask if we are a nuisance: the page's own host says who that is."""
+    """Return the VAPID contact URL for push services: the host of the phone app."""
     host = urlsplit(page).hostname or ""
     return f"https://{host}" if page.startswith("https:") else "https://localhost"

@@ -1,4 +1,4 @@
-"""Where the page for phones is, inside an installed program or built in a clone, and a copy of it for a web host."""
+"""Find the phone app's files, in an installed package or a built checkout, and export them for a web host."""
 
 from __future__ import annotations
 
@@ -9,36 +9,44 @@ from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
 
-__all__ = ["page_folder", "published"]
+__all__ = ["page_folder", "publish_page"]
 
 LIST, WORKER = "files.json", "sw.js"
-"""Every file with its hash, and what holds the hash of that list: it goes last, so that it names only what is there."""
+"""The list of all files with their hashes, and the service worker that pins the list's hash.
+
+They are copied last, so that they never name a file that is missing.
+"""
 
 
 HOME = Path(__file__).resolve().parents[2]
 
 
 def page_folder(home: Path = HOME) -> Path:
-    """The folder with the page, below the program's own; ConfigError says how to get one."""
+    """Return the directory that holds the phone app. Raise ConfigError if it is not installed or built."""
     for folder in (home / "assent" / "shipped" / "phone", home / "build" / "phone"):
         if (folder / "index.html").is_file():
             return folder
     raise ConfigError(
-        "the page for phones is not here: install a release's wheel, which has it, or build it in a clone with "
-        "`make phone`"
+        "the phone app is not installed; install a release wheel, which includes it, or run `make phone` in a checkout",
+        code="phone-app-missing",
     )
 
 
-def published(source: Path, folder: Path) -> tuple[str, int]:
-    """Write the page there, beside an older release or into an empty folder; the release's hash, and how many files.
+def publish_page(source: Path, folder: Path) -> tuple[str, int]:
+    """Copy the phone app into `folder`, and return the release's hash and the number of files.
+
+    `folder` must be new, empty, or hold an earlier release.
 
     Raises:
-        ConfigError: a file is not the one that its release names.
-        StateError: something else is there, or the disk refuses.
+        ConfigError: a source file does not match the release's list of hashes.
+        StateError: `folder` holds something else.
     """
-    release = _checked(source)
+    release = _verify_release(source)
     if folder.exists() and (not folder.is_dir() or (any(folder.iterdir()) and not (folder / LIST).is_file())):
-        raise StateError(f"{folder}: something else is here: name a new folder, or that of an older page")
+        raise StateError(
+            f"{folder} holds other files; choose a new directory, or one with an earlier release of the app",
+            code="directory-not-empty",
+        )
     files = sorted(path.relative_to(source) for path in source.rglob("*") if path.is_file())
     for name in sorted(files, key=lambda name: (name.name == WORKER, name.name == LIST)):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -46,20 +54,25 @@ def published(source: Path, folder: Path) -> tuple[str, int]:
     return release, len(files)
 
 
-def _checked(source: Path) -> str:
-    """The hash that names the release, once every file is the one on its list."""
+def _verify_release(source: Path) -> str:
+    """Verify every file against the list of hashes, and return the list's hash, which identifies the release."""
     try:
         listed = (source / LIST).read_bytes()
-        for name, known in json.loads(listed).items():
-            if hashlib.sha256((source / name).read_bytes()).hexdigest() != known["sha256"]:
+        for name, entry in json.loads(listed).items():
+            if hashlib.sha256((source / name).read_bytes()).hexdigest() != entry["sha256"]:
                 raise ConfigError(
-                    f"{source / name}: was altered since the page was built: install or build it anew"
+                    f"{source / name} has changed since the phone app was built; reinstall or rebuild it",
+                    code="phone-app-damaged",
                 )
         release = hashlib.sha256(listed).hexdigest()
         if release not in (source / WORKER).read_text(encoding="utf-8"):
-            raise ConfigError(f"{source / WORKER}: belongs to another page: install or build it anew")
+            raise ConfigError(
+                f"{source / WORKER} is from another release of the phone app; reinstall or rebuild it",
+                code="phone-app-damaged",
+            )
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise ConfigError(
-            f"{source}: this page is not whole ({type(error).__name__}): install or build it anew"
+            f"the phone app in {source} is incomplete ({type(error).__name__}); reinstall or rebuild it",
+            code="phone-app-damaged",
         ) from None
     return release

@@ -1,4 +1,4 @@
-"""The link that a phone opens."""
+"""Build the link that connects a phone to this cluster's gateway."""
 
 from __future__ import annotations
 
@@ -11,9 +11,14 @@ __all__ = ["link_of"]
 
 
 def link_of(gateway: GatewayConfig, invitation: Invitation | None, ticket: bytes = b"") -> str:
-    """What a phone opens; ConfigError when nobody said where the page is."""
+    """Return the phone app's URL with the gateway's address and, optionally, an invitation or a recovery
+    ticket.
+
+    Raise ConfigError if the app's URL is not configured.
+    """
     if not gateway.page_url:
         raise ConfigError(
-            "`door:` in config.yaml does not say where the page is: write `page: https://wallet.example/`"
+            "the phone app's URL is not configured; add `page: https://wallet.example/` under `door:` in config.yaml",
+            code="no-phone-app-url",
         )
     return str(GatewayLink(gateway.page_url, gateway.where, invitation, ticket))

@@ -1,4 +1,4 @@
-"""How this program starts itself: a party's process, or the whole of a device in the background."""
+"""Start `assent` as a subprocess, and pass it a secret through a pipe."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["handed_seed", "program", "started"]
 
 
 def program() -> list[str]:
-    """The words that start this very program."""
+    """Return the command line that starts this installation of `assent`."""
     script = Path(sys.executable).with_name("assent")
     return (
         [str(script)]
@@ -26,28 +26,28 @@ def program() -> list[str]:
 
 
 def started(
-    words: Sequence[str],
+    arguments: Sequence[str],
     secret: bytes,
     errors: IO[bytes] | None = None,
     *,
     stays: bool = False,
     option: str = "--passphrase-fd",
 ) -> subprocess.Popen[bytes]:
-    """Begin a command of ours that is given a secret by an open descriptor, and says its data on stdout.
+    """Start an `assent` command that reads a secret from an inherited pipe. Its stdout is a pipe too.
 
     Args:
-        words: the command, without the program.
-        secret: what is written to the descriptor: the passphrase, or what `option` takes.
-        errors: where stderr goes; None: where ours goes.
-        stays: it goes on when this terminal closes.
-        option: by which the command is told the descriptor's number.
+        arguments: the command line, without the program.
+        secret: the passphrase, or whatever else `option` expects.
+        errors: the file for the command's stderr; None inherits this process's.
+        stays: start a new session, so that the command survives when this terminal closes.
+        option: the option that tells the command the pipe's descriptor.
     """
     reader, writer = os.pipe()
     try:
-        os.write(writer, secret)  # at most 4096 bytes, and a pipe takes as many at once
+        os.write(writer, secret)  # at most 4096 bytes, so the write cannot block
         os.close(writer)
         return subprocess.Popen(
-            [*program(), *words, option, str(reader)],
+            [*program(), *arguments, option, str(reader)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=errors,
@@ -59,9 +59,9 @@ def started(
 
 
 def handed_seed(descriptor: int) -> Seed:
-    """The seed that `assent run` wrote to a pipe."""
+    """Read the seed that `assent run` wrote to the pipe `descriptor`. Raise UsageError if there is none."""
     try:
         with os.fdopen(descriptor, "rb") as pipe:
             return Seed(pipe.read(ENTROPY_BYTES + 1))
     except (OSError, ValueError):
-        raise UsageError(f"--seed-fd {descriptor}: no seed can be read there") from None
+        raise UsageError(f"--seed-fd {descriptor}: cannot read a seed from this file descriptor") from None

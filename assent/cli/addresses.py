@@ -12,7 +12,7 @@ from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from taproot import RECEIVE
 
-__all__ = ["address", "client_address"]
+__all__ = ["address"]
 
 _COUNT = click.IntRange(1, 2**31 - 1)
 

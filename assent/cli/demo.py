@@ -1,4 +1,4 @@
-"""`assent demo`: see the main job done on this machine."""
+"""`assent demo`: run a complete example on this machine."""
 
 from __future__ import annotations
 
@@ -16,16 +16,28 @@ __all__ = ["demo"]
 @click.command()
 @common
 @click.option(
-    "--dir", "directory", type=click.Path(path_type=Path), help="Where the files go (default: a new one)."
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path),
+    help="New directory for the demo's files (default: a temporary one).",
 )
 def demo(call: Call, *, directory: Path | None) -> None:
-    """Three nodes, a coordinator and a private chain: make a key, sign a payment, mine it, refuse a theft."""
+    """Run a whole cluster on this machine with test coins.
+
+    The demo starts three nodes, a coordinator and a private regtest chain. It generates a 2-of-3 key, signs and mines
+    a payment, and shows the nodes refusing a theft.
+
+    \b
+    Examples:
+      assent demo
+      assent demo --dir /tmp/my-demo
+    """
     from assent.demo.demo import Demo
     from cluster.process.serving import check_backend
 
     check_backend()
     if directory is not None and directory.exists():
-        raise UsageError(f"--dir {directory}: this exists already; name a directory that does not")
+        raise UsageError(f"--dir {directory} already exists; choose a new directory", code="datadir-exists")
     root = directory.absolute() if directory else Path(tempfile.mkdtemp(prefix="assent-demo-")) / "cluster"
     facts = Demo(root, call.output.talk).run()
     call.output.give(facts, "")

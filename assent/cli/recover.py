@@ -1,45 +1,71 @@
-"""`assent recover`: a party again from its 24 words; a node also from a backup or its state store.
-
-A node has the same share; from a backup its budgets start exhausted, from its state store they are what they were
-once its peers have vouched. A coordinator has the same keys, and gets its memory from the nodes.
-"""
+"""`assent recover`: restore a party from its seed phrase, into a new data directory."""
 
 from __future__ import annotations
 
-import os
-import time
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import click
 
-from assent._client.backup_swaps import records_of_swaps, swaps_of_file
-from assent._device.anchors import (
-    anchor_advice,
-    anchor_beside,
-    anchor_command,
-    anchored,
-    check_anchor_path,
-    new_anchor,
-)
-from assent._device.datadir import kdf_cost, make_datadir, make_part, unused_datadir
-from assent._device.recover.companions import recover_beside
-from assent._device.recover.coordinator import compare_roster, recover_coordinator
-from assent._device.recover.device import Device, recover_device
-from assent._device.recover.from_store import Wish, recover_from_store, store_place
-from assent.cli.backup import birthdays, read_backup_file
-from assent.cli.call import Call, common, passphrase_options
+from assent._device.anchors import check_anchor_path
+from assent._device.datadir import kdf_cost
+from assent._device.recover.client import recover_client
+from assent._device.recover.common import Prompts, Recovered, RecoveryOptions
+from assent._device.recover.coordinator import recover_coordinator
+from assent._device.recover.from_backups import recover_from_backups
+from assent._device.recover.from_store import recover_from_store, store_location
+from assent.cli.call import NETWORKS, Call, common, passphrase_options
+from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.output import words_table
+from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import read_words
-from cluster.errors import ConfigError, UsageError
-from cluster.node.recovering import records_again
-from cluster.process.config import Config
-from cluster.process.party import public_file
-from cluster.records.journal import UsedRecord, note
-from cluster.roster.public_part import own_entry
-from cluster.roster.roster import NodeEntry, Roster, RosterError
-from cluster.wallets.backup import Backup, every_wallet
-from cluster.wallets.wallet import Wallet
+from assent.events import Progress
+from cluster.errors import UsageError
+from cluster.keys.seed import Seed
 
 __all__ = ["recover"]
+
+_INDEX = click.IntRange(0, 2**31 - 1)
+_PATH = click.Path(path_type=Path)
+
+
+@dataclass(frozen=True, slots=True)
+class _Sources:
+    """The options that apply only to some roles."""
+
+    backups: tuple[Path, ...]
+    roster_file: Path | None
+    bind: str
+    from_store: str
+    store_id: str
+    store_token_file: Path | None
+    store_ca_file: Path | None
+    anchor: Path | None
+
+
+@dataclass(frozen=True, slots=True)
+class _TerminalPrompts:
+    """Answers a recovery's questions from the options, or by asking the user."""
+
+    call: Call
+    words_file: Path | None
+    yes: bool
+
+    def seed(self) -> Seed:
+        return read_words(self.words_file)
+
+    def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
+        if self.yes:
+            return True
+        self.call.output.talk(
+            "Compare this roster fingerprint with another party's (`assent roster show FILE`):"
+        )
+        self.call.output.talk(words_table(fingerprint))
+        return confirmed_by_user("Is the fingerprint the same? Type yes")
+
+    def new_passphrase(self) -> bytes:
+        return self.call.passphrase.read("New passphrase", confirm=True)
 
 
 @click.command()
@@ -50,223 +76,151 @@ __all__ = ["recover"]
     type=click.Choice(["node", "coordinator", "client", "person"]),
     default="node",
     show_default=True,
-    help="What to rebuild.",
+    help="The role of the party to restore.",
 )
 @click.option(
     "--backup",
     "backups",
     multiple=True,
-    type=click.Path(path_type=Path),
-    help="Node or client: a wallet's backup (once for each wallet).",
+    type=_PATH,
+    help="Node or client: a wallet's backup file. Repeat the option for each wallet.",
 )
 @click.option(
     "--roster",
     "roster_file",
-    type=click.Path(path_type=Path),
-    help="All but a node: the roster's file, or a wallet's backup, which holds it.",
+    type=_PATH,
+    help="Coordinator, client or person: the roster file, or a wallet backup, which contains the roster.",
 )
-@click.option("--bind", default="", help="Coordinator: where to listen, if not at the roster's address.")
+@click.option(
+    "--bind", default="", help="Coordinator: the local address to listen on (default: the roster's)."
+)
 @click.option(
     "--from-store",
     default="",
     metavar="WHERE",
-    help="Node: in place of backups, its state store: a directory, or the URL of a VSS server.",
+    help="Node: restore from its state store instead of backups. WHERE is a directory or a VSS server's URL.",
 )
-@click.option("--store-id", default="", help="The keyspace there, if config.yaml named one.")
-@click.option(
-    "--store-token-file",
-    type=click.Path(path_type=Path),
-    help="A private file with the token for the server.",
-)
-@click.option(
-    "--store-ca-file", type=click.Path(path_type=Path), help="Who vouches for the server's certificate."
-)
+@click.option("--store-id", default="", help="The state store's `store_id`, if the old config.yaml set one.")
+@click.option("--store-token-file", type=_PATH, help="A private file with the VSS server's access token.")
+@click.option("--store-ca-file", type=_PATH, help="The CA certificate that verifies the VSS server.")
 @click.option(
     "--anchor",
-    type=click.Path(path_type=Path),
-    help="From a backup: a new file for its anchor, as with `init`; from a state store: the anchor that it had.",
+    type=_PATH,
+    help="Node: with --backup, a new anchor file, as in `assent init`; with --from-store, the old node's anchor.",
 )
-@click.option("--name", default="", help="Its name in the roster; a state store knows it.")
+@click.option("--name", default="", help="The party's name in the roster (optional with --from-store).")
 @click.option(
     "--next-receive",
-    type=click.IntRange(0, 2**31 - 1),
+    type=_INDEX,
     default=0,
-    help="The first receive index that another node's `assent wallets --json` shows as unused.",
+    help="The first unused receive index, as `assent wallets --json` shows it on another node.",
 )
 @click.option(
-    "--next-change",
-    type=click.IntRange(0, 2**31 - 1),
-    default=0,
-    help="The same for change.",
+    "--next-change", type=_INDEX, default=0, help="The first unused change index, from the same output."
 )
 @click.option(
-    "--words-file", type=click.Path(path_type=Path), help="Read the 24 words from this private file."
+    "--words-file", type=_PATH, help="Read the seed phrase from this file, which must have mode 600."
 )
-@click.option("--yes", is_flag=True, help="The roster's words were compared already (for scripts).")
-@click.option(
-    "--kdf-memory", type=int, help="MiB for the passphrase's key derivation (default 256, at least 19)."
-)
+@click.option("--yes", is_flag=True, help="Do not ask: the roster's fingerprint has already been compared.")
+@kdf_memory_option
 def recover(
     call: Call,
     *,
     role: str,
-    backups: tuple[Path, ...],
-    roster_file: Path | None,
-    bind: str,
-    from_store: str,
-    store_id: str,
-    store_token_file: Path | None,
-    store_ca_file: Path | None,
-    anchor: Path | None,
     name: str,
     next_receive: int,
     next_change: int,
     words_file: Path | None,
     yes: bool,
     kdf_memory: int | None,
+    **sources: Any,
 ) -> None:
-    """Rebuild a party from its 24 words: a node also from the backup of each wallet or its state store.
+    """Restore a party from its seed phrase, into a new data directory.
 
-    It goes into a new data directory. Stop the old one for good first: two copies of one node can be made to sign
-    the same money twice, and two copies of one coordinator take each other's letters.
+    A node also needs the backup of each wallet, or its state store. The other roles need the roster.
+
+    Stop the old copy permanently first. Two copies of a node can be made to sign for the same funds twice, and two
+    copies of a coordinator would take each other's messages.
+
+    \b
+    Examples:
+      assent recover --name home --backup savings.json
+      assent recover --from-store /mnt/nas/assent-store
+      assent recover --role client --name laptop --backup savings.json
     """
-    if role == "coordinator":
-        if from_store:
-            raise UsageError("a coordinator has no state store: the nodes give its memory back")
-        if backups or next_receive or next_change:
-            raise UsageError("a coordinator needs no backup: the nodes tell it of wallets and requests")
-        recover_coordinator(call, name, roster_file, bind, words_file, yes=yes, kdf_memory=kdf_memory)
-        return
-    if bind:
-        raise UsageError("--bind is for --role coordinator")
-    if role in {"client", "person"}:
-        if (
-            from_store
-            or anchor is not None
-            or (role == "person" and (backups or next_receive or next_change))
-        ):
-            raise UsageError(
-                f"a {role} needs its words and the roster, and a client the backup of its wallets"
-            )
-        device = Device(role, name, roster_file, backups, next_receive, next_change)
-        recover_device(call, device, words_file, yes=yes, kdf_memory=kdf_memory)
-        return
-    if roster_file is not None:
-        raise UsageError("--roster is for the other roles: a node's backup holds the roster")
-    if bool(backups) == bool(from_store):
+    options = RecoveryOptions(
+        root=call.datadir,
+        network=call.network,
+        name=name,
+        cost=kdf_cost(kdf_memory),
+        next_receive=next_receive,
+        next_change=next_change,
+    )
+    given, prompts = _Sources(**sources), _TerminalPrompts(call, words_file, yes)
+    if given.bind and role != "coordinator":
+        raise _conflict("--bind is only for --role coordinator")
+    if role == "node":
+        party = _node(options, given, prompts, call.output.report)
+    elif role == "coordinator":
+        party = _coordinator(options, given, prompts, call.output.report)
+    else:
+        party = _client(options, role, given, prompts, call.output.report)
+    call.output.give(party, party.datadir)
+
+
+def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress) -> Recovered:
+    if given.roster_file is not None:
+        raise _conflict("--roster is not for a node, whose backup or state store contains the roster")
+    if bool(given.backups) == bool(given.from_store):
+        raise _conflict("a node needs either --backup for each wallet or --from-store, but not both")
+    if given.from_store:
+        location = store_location(
+            given.from_store, given.store_id, given.store_token_file, given.store_ca_file
+        )
+        return recover_from_store(options, location, NETWORKS, given.anchor, prompts, progress)
+    anchor = "" if given.anchor is None else str(given.anchor)
+    if anchor:
+        check_anchor_path(anchor)
+    _require_name(options, "node")
+    return recover_from_backups(options, given.backups, anchor, prompts, progress)
+
+
+def _coordinator(
+    options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress
+) -> Recovered:
+    if given.from_store:
+        raise _conflict("a coordinator has no state store, because the nodes refill it; omit --from-store")
+    if given.backups or options.next_receive or options.next_change:
+        raise _conflict(
+            "a coordinator needs no backup, because the nodes send it the wallets and requests; "
+            "omit --backup, --next-receive and --next-change"
+        )
+    _require_name(options, "coordinator")
+    if given.roster_file is None:
         raise UsageError(
-            "give either the backup of each wallet (--backup), or the node's state store (--from-store)"
+            "the roster is needed: pass --roster with any party's roster file or a wallet's backup",
+            code="missing-option",
         )
-    if from_store:
-        where = store_place(from_store, store_id, store_token_file, store_ca_file)
-        wish = Wish(name, kdf_cost(kdf_memory), next_receive, next_change, anchor)
-        recover_from_store(call, where, read_words(words_file), wish)
-        return
-    if anchor is not None:
-        check_anchor_path(str(anchor))
-    if not name:
-        raise UsageError("--name: a backup does not say which of its nodes this is")
-    wish = Wish(name, kdf_cost(kdf_memory), next_receive, next_change, anchor)
-    _recover_from_backups(call, backups, wish, words_file, yes=yes)
+    return recover_coordinator(options, given.roster_file, given.bind, prompts, progress)
 
 
-def _recover_from_backups(
-    call: Call,
-    backups: tuple[Path, ...],
-    wish: Wish,
-    words_file: Path | None,
-    *,
-    yes: bool,
-) -> None:
-    name = wish.name
-    read, roster, entry = _read_backups(call, backups, name)
-    place = unused_datadir(call.datadir, roster.network)
-    anchor = new_anchor("" if wish.anchor is None else str(wish.anchor), "node", place)
-    seed = read_words(words_file)
-    config = Config("node", name, roster.network, anchor=anchor)
-    part = make_part(config, seed, "", (entry.role,))
-    try:
-        own_entry(roster, part)
-    except RosterError as error:
-        raise ConfigError(f"these words are not those of node {name}: {error}") from None
-    compare_roster(call, read[0][0].roster, yes=yes)
-    keys = seed.keys(roster.network)
-    records = records_again(read, keys, entry, at_ms=time.time_ns() // 1_000_000, random=os.urandom)
-    wallets = [wallet for _, wallet in every_wallet(read)]
-    used = UsedRecord(time.time_ns() // 1_000_000, wish.next_receive, wish.next_change)
-    records += [note(used, wallet.wallet_id) for wallet in wallets]
-    records += birthdays(backups, [wallet for _, wallet in read], used.at_ms)
-    for path, (_, wallet) in zip(backups, read, strict=True):
-        records += records_of_swaps(swaps_of_file(call, path), wallet, used.at_ms)
-    passphrase = call.passphrase.read("New passphrase", confirm=True)
-    beside = recover_beside(
-        call,
-        place,
-        seed,
-        roster,
-        passphrase,
-        wish.cost,
-        read,
-        lambda _: (wish.next_receive, wish.next_change),
-    )
-    if beside and not anchor:  # only `assent start` makes parties beside a node, and it gave an anchor too
-        config = Config("node", name, roster.network, anchor=anchor_beside(place))
-    with anchored(config, seed):
-        make_datadir(place, config, seed, part, passphrase, wish.cost, records=records)
-    seed.wipe()
-    _tell_lost(call)
-    if advice := anchor_advice(config, place):
-        call.output.talk(f"  - {advice}")
-    if not config.anchor and (free := anchor_beside(place)):
-        call.output.talk(
-            f"  - for one on this disk, as `assent join` makes it: {anchor_command(free, place)}"
+def _client(
+    options: RecoveryOptions, role: str, given: _Sources, prompts: Prompts, progress: Progress
+) -> Recovered:
+    if given.from_store or given.anchor is not None:
+        raise _conflict("--from-store and --anchor are only for --role node")
+    if role == "person" and (given.backups or options.next_receive or options.next_change):
+        raise _conflict(
+            "--role person needs only the seed phrase and --roster; omit --backup, --next-receive and --next-change"
         )
-    names = [wallet.charter.name for wallet in wallets]
-    call.output.give(
-        {
-            "role": "node",
-            "name": name,
-            "network": roster.network,
-            "datadir": str(place.path),
-            "public_part": str(public_file(place)),
-            "anchor": config.anchor,
-            "wallets": names,
-            "budgets": "exhausted",
-            "beside": beside,
-        },
-        str(place.path),
-    )
+    _require_name(options, role)
+    return recover_client(options, role, given.roster_file, given.backups, prompts, progress)
 
 
-def _read_backups(
-    call: Call, paths: tuple[Path, ...], name: str
-) -> tuple[list[tuple[Backup, Wallet]], Roster, NodeEntry]:
-    """The backups, their one roster, and the node's own entry in it."""
-    read = [read_backup_file(path) for path in paths]
-    roster = read[0][0].read_roster()
-    if any(backup.roster != read[0][0].roster for backup, _ in read):
-        raise ConfigError("these backups are from different rosters")
-    if call.network not in {None, roster.network}:
-        raise UsageError(f"--network {call.network}: the backup is for {roster.network}")
-    entry = next((node for node in roster.nodes if node.name == name), None)
-    if entry is None:
-        raise UsageError(
-            f"--name: no node {name} in the backup's roster ({', '.join(n.name for n in roster.nodes)})"
-        )
-    return read, roster, entry
+def _require_name(options: RecoveryOptions, role: str) -> None:
+    if not options.name:
+        raise UsageError(f"--name is required: the name of this {role} in the roster", code="missing-option")
 
 
-def _tell_lost(call: Call) -> None:
-    call.output.talk("recovered: the same keys and the same shares. What was lost, and what to do:")
-    call.output.talk("  - the policy in force: until `assent policy set FILE` this node refuses everything")
-    call.output.talk(
-        "  - what was spent: every budget starts exhausted, and fills again as its window passes"
-    )
-    call.output.talk(
-        "  - which addresses are used: without --next-receive and --next-change it looks from index 0, "
-        "a thousand addresses far; `assent address --used N` says it later"
-    )
-    call.output.talk("  - earlier requests, refusals and answers: they are asked again")
-    call.output.talk("  - whether a wallet was frozen: `assent freeze` again before `assent policy set`")
-    call.output.talk("  - its record chain starts anew, which the coordinator can see")
-    call.output.talk("  - its anchor: the one that it had would not fit")
+def _conflict(text: str) -> UsageError:
+    return UsageError(text, code="conflicting-options")

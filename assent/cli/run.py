@@ -1,54 +1,45 @@
-"""`assent node run` and `assent coordinator run`: in the foreground, until told to stop."""
+"""`assent node run` and `assent coordinator run`: run one party in the foreground."""
 
 from __future__ import annotations
 
-import os
 import signal
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
-from dataclasses import replace
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from assent._client.values import gatherer_of
-from assent._device.program import handed_seed
+from assent._device.hardened_keys import load_keys
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.log import Log
-from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Question
 from cluster.process.gateway_config import GatewayConfig
-from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
-from cluster.process.party import Party, opened
-from cluster.process.sandbox import shut_out
+from cluster.process.party import opened
 from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
 
 if TYPE_CHECKING:
     from cluster.process.serving import Ready
-    from cluster.process.serving_coordinator import Beside
 
 __all__ = ["coordinator", "node"]
 
-GATEWAY_HERE = GatewayConfig().listen
+DEFAULT_GATEWAY = GatewayConfig().listen
 
 
 @click.group()
 def coordinator() -> None:
-    """Run the coordinator."""
+    """Run a coordinator, which relays messages between clients and nodes."""
 
 
 @click.group()
 def node() -> None:
-    """Run a node."""
+    """Run a signing node."""
 
 
 _with_transcript = click.option(
     "--transcript",
     type=click.Path(path_type=Path),
-    help="Append every letter that is heard and said to this private file, for `assent audit`.",
+    help="Append every message sent or received to this private file, for `assent audit`.",
 )
 
 
@@ -56,56 +47,51 @@ _with_transcript = click.option(
 @common
 @passphrase_options
 @_with_transcript
-@click.option("--seed-fd", type=click.IntRange(0), hidden=True, help="Read its seed from this descriptor.")
+@click.option(
+    "--seed-fd", type=click.IntRange(0), hidden=True, help="Read the seed from this file descriptor."
+)
 @click.option(
     "--door",
     is_flag=False,
-    flag_value=GATEWAY_HERE,
+    flag_value=DEFAULT_GATEWAY,
     metavar="[HOST:PORT]",
-    help=f"Let phones in there (default: {GATEWAY_HERE}); `door:` in config.yaml says more.",
+    help=f"Accept phones on this address (default: {DEFAULT_GATEWAY}). See also `door:` in config.yaml.",
 )
-@click.option("--door-page", is_flag=True, help="Let the door serve the page too (regtest and signet).")
+@click.option(
+    "--door-page", is_flag=True, help="Serve the phone app from the gateway too (regtest and signet only)."
+)
 def coordinator_run(
     call: Call, transcript: Path | None, *, seed_fd: int | None, door: str | None, door_page: bool
 ) -> None:
-    """Carry letters between clients and nodes, until told to stop (Ctrl-C or SIGTERM)."""
+    """Relay messages between clients and nodes until Ctrl-C or SIGTERM."""
+    from assent._device.coordinator import hide_device_secrets, phone_services
+    from assent._device.program import handed_seed
     from cluster.process.serving import check_backend
     from cluster.process.serving_coordinator import serve_coordinator
 
     check_backend()
     log, datadir = Log("coordinator"), call.locate("coordinator")
-    if seed_fd is not None and (fault := shut_out(*_secrets_beside(datadir))):
-        log.warning("this process could read its device's sealed seed", why=fault)
+    if seed_fd is not None and (fault := hide_device_secrets(datadir, NETWORKS)):
+        log.warning("sandbox unavailable: this process can read the device's sealed seed", why=fault)
     with opened(datadir, "coordinator") as party:
-        beside = _beside(party, door, log, serves_page=door_page)
-        keys = _unlocked(call, party, log, seed_fd)
-        number = serve_coordinator(
+        beside = phone_services(
+            party,
+            door,
+            serves_page=door_page,
+            on_failed_notification=lambda reason: log.warning("notification failed", why=reason),
+        )
+        # `assent run` has decrypted the seed already, and passes it through a pipe.
+        open_seed = partial(call.unlock, datadir) if seed_fd is None else partial(handed_seed, seed_fd)
+        keys = load_keys(party, open_seed, partial(_log_swap_risk, log))
+        signal_number = serve_coordinator(
             party,
             keys,
-            lambda facts: _ready(call, facts, log),
-            on_record=lambda kinds: _record(log, kinds),
+            lambda facts: _report_ready(call, facts, log),
+            on_record=lambda kinds: _log_records(log, kinds),
             transcript=transcript,
             beside=beside,
         )
-    _stopped(log, number)
-
-
-def _beside(
-    party: Party, listen: str | None, log: Log, *, serves_page: bool
-) -> Callable[[], AbstractContextManager[Beside]] | None:
-    """What opens door and bell, if there are to be any; what is wrong with them is said before anything begins."""
-    gateway = party.config.door
-    if listen is not None or serves_page:
-        gateway = gateway or GatewayConfig()
-        gateway = replace(gateway, listen=listen or gateway.listen)
-        gateway = replace(gateway, serves_page=True, page="") if serves_page else gateway
-    if gateway is None and not party.config.tell:
-        return None
-    from assent._device.gateway import open_phones
-
-    if gateway is not None:
-        gateway.check()
-    return partial(open_phones, gateway, party, lambda text: log.warning("nobody was told", why=text))
+    _log_stop(log, signal_number)
 
 
 @node.command("run")
@@ -116,90 +102,70 @@ def _beside(
     "--rescue",
     "rescuers",
     multiple=True,
-    help="Let this member of the roster gather a rescue, and nothing else: NAME=tcp://HOST:PORT (assent rescue).",
+    help="Let this node or client of the roster coordinate a rescue, and nothing else: "
+    "NAME=tcp://HOST:PORT. See `assent rescue`.",
 )
 def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) -> None:
-    """Judge and sign by this node's policy, until told to stop (Ctrl-C or SIGTERM)."""
+    """Check requests against this node's policy and sign them, until Ctrl-C or SIGTERM."""
     from cluster.process.serving import check_backend
     from cluster.process.serving_node import serve_node
 
     check_backend()
     log = Log("node")
 
-    def asked(question: Question) -> None:
-        log.info("the owner is asked", id=question.subject.hex()[:16], see="assent pending")
+    def log_question(question: Question) -> None:
+        log.info("waiting for the owner's approval", id=question.subject.hex()[:16], see="assent pending")
 
-    def told(notice: Notice) -> None:
-        if notice.code:  # its words name nodes and numbers of records, and no money
+    def log_notice(notice: Notice) -> None:
+        if notice.code:  # an alarm's text names nodes and record counts, never amounts
             log.warning("alarm", code=notice.code, what=notice.text, see="assent status")
             return
-        log.warning("a notice of the policy", id=notice.subject.hex()[:16], see="assent status")
+        log.warning("policy notice", id=notice.subject.hex()[:16], see="assent status")
 
-    def store_news(text: str) -> None:
-        log.warning("the state store", says=text, see="assent status")
+    def log_store(text: str) -> None:
+        log.warning("state store notice", says=text, see="assent status")
 
     with opened(call.locate(), "node") as party:
-        keys = _unlocked(call, party, log)
-        number = serve_node(
+        keys = load_keys(party, partial(call.unlock, party.datadir), partial(_log_swap_risk, log))
+        signal_number = serve_node(
             party,
             keys,
-            lambda facts: _ready(call, facts, log),
-            rescuers=dict(_rescuer(party.need_roster(), text) for text in rescuers),
-            on_question=asked,
-            on_notice=told,
-            on_record=lambda kinds: _record(log, kinds),
-            on_store=store_news,
+            lambda facts: _report_ready(call, facts, log),
+            rescuers=dict(_parse_rescuer(party.need_roster(), text) for text in rescuers),
+            on_question=log_question,
+            on_notice=log_notice,
+            on_record=lambda kinds: _log_records(log, kinds),
+            on_store=log_store,
             transcript=transcript,
         )
-    _stopped(log, number)
+    _log_stop(log, signal_number)
 
 
-def _rescuer(roster: Roster, text: str) -> tuple[bytes, str]:
-    """Who gathers a rescue (identity key), and where; UsageError."""
-    found = gatherer_of(text, roster, "--rescue")
-    return found.identity, found.endpoint
+def _parse_rescuer(roster: Roster, text: str) -> tuple[bytes, str]:
+    """Parse a `--rescue` value into the rescue coordinator's identity key and endpoint."""
+    from assent._client.values import gatherer_of
+
+    entry = gatherer_of(text, roster, "--rescue")
+    return entry.identity, entry.endpoint
 
 
-def _stopped(log: Log, number: int) -> None:
-    """SIGTERM is how a service ends; Ctrl-C is an interruption, and its exit code says so."""
-    log.info("stopped", signal=signal.Signals(number).name if number else "none")
-    if number == signal.SIGINT:
+def _log_swap_risk(log: Log, reason: str) -> None:
+    log.warning("cannot lock memory: secrets may be written to swap", why=reason)
+
+
+def _log_stop(log: Log, signal_number: int) -> None:
+    """Log the shutdown. SIGTERM is a normal exit; Ctrl-C exits with the code for an interruption."""
+    log.info("stopped", signal=signal.Signals(signal_number).name if signal_number else "none")
+    if signal_number == signal.SIGINT:
         raise KeyboardInterrupt
 
 
-def _unlocked(call: Call, party: Party, log: Log, seed_fd: int | None = None) -> Keys:
-    """The party's keys, in a process that keeps them to itself as far as the system lets it.
-
-    `assent run` has opened the seed already, and hands it over by a descriptor (`seed_fd`).
-    """
-    party.need_roster()
-    raise_descriptors()
-    fault = lock_memory(MEMORY_BYTES)
-    if fault:
-        log.warning("secrets may reach the swap", why=fault)
-    seed = call.unlock(party.datadir) if seed_fd is None else handed_seed(seed_fd)
-    bound_memory(MEMORY_BYTES)  # not before: checking the passphrase takes much memory, once
-    return party.keys(seed)
-
-
-def _secrets_beside(datadir: DataDir) -> list[Path]:
-    """What a coordinator that `assent run` began could open a node's share with, or ask for payments."""
-    found = [DataDir(datadir.root.parent, network).path for network in NETWORKS]
-    if given := os.environ.get("CREDENTIALS_DIRECTORY"):
-        # systemd's: all of a service can read its passphrase there. Who is not root may not list what is above it.
-        found.append(Path(given).parent)
-    if runtime := os.environ.get("XDG_RUNTIME_DIR"):
-        found.append(Path(runtime))  # the tokens of unlocked terminals
-    own = datadir.path.resolve()
-    return [one for one in found if not own.is_relative_to(one.resolve())]
-
-
-def _ready(call: Call, facts: Ready, log: Log) -> None:
+def _report_ready(call: Call, facts: Ready, log: Log) -> None:
     where = ", ".join(facts.where)
     verb = "listening at" if facts.role == "coordinator" else "dialling"
     call.output.talk(f"ready {facts.role} {facts.name} on {facts.network}, {verb} {where}")
     if facts.role == "node" and not facts.has_policy:
-        log.warning("no policy is in force: everything is refused", see="assent policy set FILE")
+        log.warning("no active policy: every request is refused", see="assent policy set FILE")
     call.output.give(
         {
             "ready": True,
@@ -212,8 +178,8 @@ def _ready(call: Call, facts: Ready, log: Log) -> None:
     )
 
 
-def _record(log: Log, kinds: Sequence[str]) -> None:
-    """Which kinds of records a step wrote, and never what is in them."""
-    told = [kind for kind in kinds if kind not in {"clock", "boot"}]
-    if told:
-        log.info("remembered", kinds=" ".join(told))
+def _log_records(log: Log, kinds: Sequence[str]) -> None:
+    """Log the kinds of the records that a step stored, never their content."""
+    logged = [kind for kind in kinds if kind not in {"clock", "boot"}]
+    if logged:
+        log.info("records stored", kinds=" ".join(logged))

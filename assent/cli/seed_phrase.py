@@ -1,4 +1,4 @@
-"""The 24 words at the person's terminal: shown once and cleared, typed again, and never left to the shell."""
+"""Show a seed phrase once and clear the screen, or read one without leaking any of it to the shell."""
 
 from __future__ import annotations
 
@@ -22,54 +22,54 @@ from cluster.storage.files import read_private
 __all__ = ["CLEAR", "read_words", "show_words"]
 
 CLEAR = "\x1b[H\x1b[2J\x1b[3J"
-"""Home, clear the screen, clear what was scrolled off it."""
+"""Move the cursor home, clear the screen, and clear the scrollback."""
 
 _SHOW = "?"
 
 MAX_WORDS_BYTES = 4096
-"""No file with the words is larger."""
+"""Maximum size of a file that holds a seed phrase."""
 
-_HOW = f"""\
-The 24 words, as they stand on the sheet: one by one or in rows; four letters of each are enough.
-They are not shown while you type. To see them, type {_SHOW} and Enter.
+_INSTRUCTIONS = f"""\
+Enter the 24 words of your seed phrase, one or several per line. The first four characters of each are enough.
+Your input is hidden. To show it, type {_SHOW} and press Enter.
 """
 
 
 def show_words(call: Call, seed: Seed) -> None:
-    """Show the seed words, once, to the person only: stderr, never a file, never JSON."""
+    """Show the seed phrase on stderr. It never goes into a file or the JSON output."""
     call.output.talk(
-        "\nWrite these 24 words on paper, in order. They are shown once, and nobody can show them again:\n"
+        "\nThis is your seed phrase. Write the 24 words on paper, in order. They cannot be shown again:\n"
     )
     call.output.talk(words_table(seed.words()))
     call.output.talk("")
     if call.passphrase.asks and sys.stdin.isatty() and sys.stdout.isatty():
-        # It forgets what was typed before: an Enter too many must not take the words away before they were seen.
-        click.pause("Press any key when you have written them down; that clears the screen...", err=True)
+        # `pause` discards earlier input, so that a stray Enter cannot clear the phrase before it was read.
+        click.pause("Press any key when you have written them down. The screen will be cleared...", err=True)
         if sys.stderr.isatty():
             sys.stderr.write(CLEAR)
         call.output.talk(
-            "Not on paper? Remove the new data directory and begin again: nothing depends on it."
+            "If you did not write them down, delete the new data directory and start again. Nothing depends on it yet."
         )
 
 
 def read_words(words_file: Path | None) -> Seed:
-    """The seed of the 24 words: from a private file, the terminal, or a pipe where there is no terminal."""
+    """Read a seed phrase from a private file, from the terminal, or from stdin if there is no terminal."""
     if words_file is not None:
         try:
-            return Seed.from_words(_saved(words_file).decode())
+            return Seed.from_words(_read_file(words_file).decode())
         except UnicodeDecodeError:
-            raise UsageError(f"{words_file}: this is not text") from None
+            raise UsageError(f"{words_file} is not a UTF-8 text file") from None
     with _terminal() as terminal:
-        return _piped() if terminal is None else _typed(terminal)
+        return _read_stdin() if terminal is None else _read_terminal(terminal)
 
 
-def _saved(words_file: Path) -> bytes:
+def _read_file(words_file: Path) -> bytes:
     if words_file == STANDARD_INPUT:
         return read_brought(words_file, max_bytes=MAX_WORDS_BYTES)
     return unwrapped(read_private(words_file, max_bytes=MAX_WORDS_BYTES))
 
 
-def _piped() -> Seed:
+def _read_stdin() -> Seed:
     words, lines = SeedPhrase(), iter(sys.stdin.readline, "")
     while words.next <= WORD_COUNT and (line := next(lines, "")):
         words.read(line)
@@ -80,7 +80,7 @@ def _piped() -> Seed:
 
 @contextmanager
 def _terminal() -> Iterator[int | None]:
-    """The person's terminal, which shows nothing but line ends; what nobody has read of it at the end is forgotten."""
+    """Yield the terminal's descriptor with echo off, or None if there is none. Discard unread input on exit."""
     try:
         terminal = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY)
     except OSError:
@@ -103,37 +103,37 @@ def _echo(terminal: int, *, on: bool) -> None:
     termios.tcsetattr(terminal, termios.TCSAFLUSH, modes)
 
 
-def _typed(terminal: int) -> Seed:
-    """Ask until there are 24 good words: nothing that belongs to them may end at the shell's prompt."""
+def _read_terminal(terminal: int) -> Seed:
+    """Prompt until the phrase is valid. Exiting on a typo would send the remaining words to the shell."""
     words, shown = SeedPhrase(), False
-    _send(terminal, _HOW)
+    _write(terminal, _INSTRUCTIONS)
     try:
         while True:
-            place = words.next
-            asked = (
-                f"Word {place} of {WORD_COUNT}"
-                if place <= WORD_COUNT
-                else "Number and right word (as 7 zebra)"
+            position = words.next
+            prompt = (
+                f"Word {position} of {WORD_COUNT}"
+                if position <= WORD_COUNT
+                else "Position and correct word (e.g. 7 zebra)"
             )
-            _send(terminal, f"{asked}: ")
+            _write(terminal, f"{prompt}: ")
             line = os.read(terminal, 4096).decode(errors="replace")
             if not line:
                 raise click.Abort
             if line.strip() == _SHOW:
                 shown = True
                 _echo(terminal, on=True)
-                _send(terminal, f"{words_table(words.in_order())}\n")
+                _write(terminal, f"{words_table(words.in_order())}\n")
                 continue
             try:
                 words.read(line)
                 if words.next > WORD_COUNT:
                     return Seed(words.entropy())
-            except SeedWordsError as wrong:
-                termios.tcflush(terminal, termios.TCIFLUSH)  # rows pasted behind it would go to wrong places
-                _send(terminal, f"{wrong}\n")
+            except SeedWordsError as error:
+                termios.tcflush(terminal, termios.TCIFLUSH)  # later pasted rows would be misnumbered
+                _write(terminal, f"{error}\n")
     finally:
-        _send(terminal, CLEAR if shown else "")
+        _write(terminal, CLEAR if shown else "")
 
 
-def _send(terminal: int, text: str) -> None:
+def _write(terminal: int, text: str) -> None:
     os.write(terminal, text.encode())

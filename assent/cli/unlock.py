@@ -1,18 +1,14 @@
-"""`assent unlock` and `assent lock`: pay at this terminal without a passphrase, for a while."""
+"""`assent unlock` and `assent lock`: pay from this terminal without the passphrase, for a limited time."""
 
 from __future__ import annotations
-
-import os
 
 import click
 
 from assent._client.values import duration_s
+from assent._device.unlocking import lock_terminals, unlock_terminal
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
 from assent.node import Node
-from cluster.admin.sessions import LONGEST_MS
-from cluster.errors import UsageError
-from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
 
 __all__ = ["lock", "unlock"]
 
@@ -20,34 +16,39 @@ __all__ = ["lock", "unlock"]
 @click.command()
 @common
 @passphrase_options
-@click.option("--for", "life", default="15m", show_default=True, help="How long, an hour at most.")
-def unlock(call: Call, *, life: str) -> None:
-    """Let this terminal ask for payments without the passphrase, until the time is over, `assent lock` or a restart.
+@click.option(
+    "--for",
+    "duration",
+    default="15m",
+    show_default=True,
+    help="How long to stay unlocked, such as 90s or 30m; at most 1h.",
+)
+def unlock(call: Call, *, duration: str) -> None:
+    """Let this terminal request payments without the passphrase, for a limited time.
 
-    The policies judge each payment as ever. The owner's yes may come from here too, where a tier of this node's policy
-    says `unlocked: true`; every other yes, a new wallet and a looser policy want the passphrase each time.
+    `assent lock` or a restart of the node ends it early. The policies still check every payment. This terminal can also
+    approve a payment if its tier in this node's policy has `unlocked: true`. All other approvals, new wallets and
+    looser policies still need the passphrase.
+
+    \b
+    Examples:
+      assent unlock
+      assent unlock --for 1h
     """
-    datadir, life_ms = call.locate(), duration_s(life, "--for") * 1000
-    path = token_file(datadir)
-    if path is None:
-        raise UsageError("this unlocks a terminal, and there is none: scripts use --passphrase-file")
-    if life_ms > LONGEST_MS:
-        raise UsageError("--for: an hour at most")
-    node, token = Node(datadir), os.urandom(TOKEN_BYTES)
-    node.unlock(token, life_ms, owner_signer(call, node))
-    keep_token(path, token)
-    pays = datadir.beside("client").config_file.exists()
-    may = "ask for payments" if pays else "say yes to payments, where the policy takes that,"
-    call.output.give({"unlocked_s": life_ms // 1000}, f"this terminal may {may} for {life}")
+    node = Node(call.locate())
+    terminal = unlock_terminal(node, duration_s(duration, "--for"), lambda: owner_signer(call, node))
+    allowed = "ask for payments" if terminal.can_pay else "approve payments, where the policy allows that,"
+    call.output.give({"unlocked_s": terminal.duration_s}, f"this terminal may {allowed} for {duration}")
 
 
 @click.command()
 @common
 def lock(call: Call) -> None:
-    """Lock every unlocked terminal of this device."""
-    datadir = call.locate()
-    Node(datadir).lock()
-    path = token_file(datadir)
-    if path is not None:
-        path.unlink(missing_ok=True)
+    """Require the passphrase again on every unlocked terminal of this device.
+
+    \b
+    Examples:
+      assent lock
+    """
+    lock_terminals(Node(call.locate()))
     call.output.give({"locked": True}, "locked")

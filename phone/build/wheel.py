@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from assent._device.page_files import published
+from assent._device.page_files import publish_page
 from cluster.errors import ClusterError
 from phone.build.inputs import ROOT, BuildError, run, unpack
 
@@ -21,7 +21,7 @@ def wheel(page: Path, into: Path) -> Path:
         work = Path(folder)
         unpack(_built("sdist", ROOT, work), work / "source")
         [source] = (work / "source").iterdir()
-        published(page, source / "assent" / "shipped" / "phone")
+        publish_page(page, source / "assent" / "shipped" / "phone")
         into.mkdir(parents=True, exist_ok=True)
         return Path(shutil.copy(_built("wheel", source, work), into))
 

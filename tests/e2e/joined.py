@@ -150,7 +150,7 @@ class SyncedWallet:
             if not process_at(root_of(self.devices, name).control_socket):
                 at = self.devices.begin(name, "run")
                 at.answer("Passphrase: ", f"the passphrase of {name}")
-                at.see("this device runs")
+                at.see("running on this device")
 
     def asks(self, sats: int, name: str = "home") -> Terminal:
         """One command more."""

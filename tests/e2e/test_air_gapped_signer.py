@@ -29,7 +29,7 @@ def safe(tmp_path):
 def pays(safe):
     devices, home = safe.devices, safe.devices.people["home"]
     chain = devices.typed["chain"] = home.gives("regtest", "--port", str(free_port()))
-    chain.see("in another terminal")
+    chain.see("In another terminal")
     at = devices.begin("home", "pay", FRIEND, "0.5btc", "--fee", "2sat/vB", "--offline")
     at.answer("Passphrase: ", "the passphrase of home")
     request = at.see(r"assent offline export (\w{16})")[1]

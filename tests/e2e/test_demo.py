@@ -1,4 +1,4 @@
-"""`assent demo --json`, run once from an installed wheel, and everything it says checked by somebody else."""
+"""Run `assent demo --json` once from an installed wheel, and verify its claims independently."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ FUNDED_SATS = 5_000_000_000
 
 @dataclass
 class Ran:
-    """One run of the demo: its facts, and what it said to the person."""
+    """One run of the demo: its JSON output and its narration."""
 
     root: Path
     facts: dict[str, Any]
@@ -48,7 +48,7 @@ class Ran:
 
     @property
     def script(self) -> bytes:
-        """What the wallet's first address pays to."""
+        """Return the output script of the wallet's first address."""
         return address_to_script(self.facts["address"], Network.REGTEST)
 
     def place(self, name: str) -> DataDir:
@@ -122,7 +122,7 @@ def test_the_signature_is_bip_340_for_the_output_key_and_this_spend(ran: Ran) ->
 
 
 def wallet_of(ran: Ran) -> PublicWallet:
-    """The public wallet, from the extended key in the descriptor alone."""
+    """Build the public wallet from the descriptor's extended key alone."""
     xpub = wallycore.base58check_to_bytes(
         re.search(r"tpub\w+", ran.facts["descriptor"])[0]  # type: ignore[index]
     )
@@ -180,7 +180,7 @@ def test_it_says_no_secret_and_leaves_no_process(ran: Ran) -> None:
         try:
             assert str(ran.root).encode() not in process.read_bytes()
         except FileNotFoundError:
-            continue  # it ended meanwhile
+            continue  # the process has exited
 
 
 def test_only_the_demo_seals_its_seeds_with_the_cheap_key_derivation(ran: Ran, binaries: Path) -> None:
@@ -208,8 +208,6 @@ def test_a_directory_that_exists_is_refused_and_stays_as_it_is(binaries: Path, t
     (tmp_path / "mine").write_text("mine")
     done = demo(binaries, tmp_path)
     assert done.returncode == 2
-    assert done.stderr.splitlines() == [
-        f"assent: --dir {tmp_path}: this exists already; name a directory that does not"
-    ]
+    assert done.stderr.splitlines() == [f"assent: --dir {tmp_path} already exists; choose a new directory"]
     assert json.loads(done.stdout)["error"]["exit_code"] == 2
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]

@@ -1,4 +1,4 @@
-"""A node that reaches the others through the door alone makes a wallet with them, and signs."""
+"""A node that reaches the others only through the gateway creates a wallet with them and signs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ LAUNCHER = Path(__file__).with_name("gateway_launcher.py")
 
 @dataclass
 class WithPhone(CrashCluster):
-    """Its node `phone` knows only the door."""
+    """A cluster whose node `phone` connects only to the gateway."""
 
     door: int = 0
 
@@ -57,7 +57,7 @@ def test_a_node_behind_the_gateway_makes_a_wallet_and_signs(enrolled: Path, tmp_
         paid = cluster.payment("vault", "a")
         cluster.verify("vault", paid, cluster.finish(cluster.begin_sign("vault", paid)))
 
-        # The coordinator goes away and comes back, told of the door by its file: the phone dials again, and signs on.
+        # The coordinator restarts with the gateway in its config.yaml. The phone reconnects and signs again.
         cluster.stop(COORDINATOR)
         told = root / "told"
         with place_of(cluster, COORDINATOR).config_file.open("a") as config:
@@ -70,20 +70,20 @@ def test_a_node_behind_the_gateway_makes_a_wallet_and_signs(enrolled: Path, tmp_
         cluster.verify("vault", paid, cluster.finish(cluster.begin_sign("vault", paid)))
         assert service.rung == []
 
-        # The phone is closed, and somebody waits for it.
+        # The phone is offline while a request waits for it.
         subscribe(cluster, service)
         cluster.stop("phone")
         paid = cluster.payment("vault", "c")
         signing = cluster.begin_sign("vault", paid)
         until(lambda: service.rung and told.exists() and told.read_text())
         assert told.read_text() == "offline phone\n"
-        cluster.start("phone", "offline")  # one of them must tell the other that its records are the newest
+        cluster.start("phone", "offline")  # each needs a peer to confirm that its records are current
         cluster.verify("vault", paid, cluster.finish(signing))
         assert len(service.rung) == 1
-        assert "nobody was told" not in cluster.log(COORDINATOR)
+        assert "notification failed" not in cluster.log(COORDINATOR)
         assert cluster.ask(COORDINATOR, {"do": "status"})["door"]["push_failures"] == {}
 
-        # The push service refuses: the owner reads why in the log and in `assent status`.
+        # The push service rejects the notification, and the log and `assent status` show why.
         cluster.stop("phone", "offline", COORDINATOR)
         service.status, service.body = 403, b'{"reason": "BadJwtToken"}'
         cluster.start(COORDINATOR)
@@ -97,7 +97,7 @@ def test_a_node_behind_the_gateway_makes_a_wallet_and_signs(enrolled: Path, tmp_
 
 
 def subscribe(cluster: WithPhone, service: PushService) -> None:
-    """As the phone's page does."""
+    """Subscribe to push notifications, as the phone app does."""
     coordinator = cluster.identity_key(COORDINATOR)
     with connect(f"ws://127.0.0.1:{cluster.door}/push") as line:
         line.send(answer_to(line.recv(), coordinator, keys_of(cluster, "phone").identity()))
@@ -120,7 +120,7 @@ def test_a_gateway_for_others_wants_a_certificate(enrolled: Path, tmp_path: Path
 
 @dataclass
 class DevicesWithPhone(Devices):
-    """The device `phone` joins by its link alone."""
+    """Devices among which `phone` joins with nothing but its link."""
 
     def begin(self, name: str, *words: str) -> Terminal:
         if name != "phone" or words[0] != "join":
@@ -136,7 +136,7 @@ class DevicesWithPhone(Devices):
 
 
 def test_a_phone_and_an_ordinary_device_sit_at_one_table(tmp_path: Path) -> None:
-    """From the link to the first address, and the link for later."""
+    """A phone gets from the invitation link to the first address, and a later link is available."""
     gateway = f"localhost:{free_port()}"
     devices = DevicesWithPhone(tmp_path)
     try:

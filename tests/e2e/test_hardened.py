@@ -56,7 +56,7 @@ def test_a_crash_of_a_real_process_leaves_no_core(cluster: CrashCluster, name: s
     assert limit(pid, "Max address space") == str(MEMORY_BYTES)
     if os.geteuid() == 0:
         assert locked_kib(pid) > 10_000
-        assert "secrets may reach the swap" not in cluster.log(name)
+        assert "cannot lock memory" not in cluster.log(name)
     cluster.running[name].send_signal(signal.SIGABRT)
     ended = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
     assert ended is not None

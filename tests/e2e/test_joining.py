@@ -58,11 +58,11 @@ def test_after_a_restart_it_pays_while_the_laptop_is_off(synced_wallet: SyncedWa
     assert devices.run("home", "stop").returncode == 0
     again = devices.begin("home", "run")
     again.answer("Passphrase: ", "the passphrase of home")
-    again.see("this device runs: coordinator, node")
+    again.see("running on this device: coordinator, node")
     synced_wallet.pays(150_000)
     os.kill(again.pid, signal.SIGTERM)  # as a service ends
     assert again.end() == 0
-    assert "nothing of this device runs" in devices.run("home", "stop").stderr
+    assert "none of this device's processes is running" in devices.run("home", "stop").stderr
 
 
 def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet) -> None:
@@ -70,7 +70,7 @@ def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet)
     devices = synced_wallet.devices
     synced_wallet.wakes("home", "phone")
     chain = devices.begin("home", "regtest", "--port", str(free_port()))
-    chain.see("in another terminal")
+    chain.see("In another terminal")
     assert devices.run("home", "balance").stdout == "5_000_000_000sat\n"
     at = devices.people["home"].gives("pay", FRIEND, "0.001btc")
     at.answer("Passphrase: ", "the passphrase of home")
@@ -99,7 +99,7 @@ def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> Non
         assert "no-copy-outside" not in devices.run("phone", "doctor", "--json").stdout
     devices.run("phone", "stop")
     stopped = devices.run("phone", "doctor")
-    assert "this node does not run" in stopped.stdout
+    assert "this node is not running" in stopped.stdout
     assert "`assent run`" in stopped.stdout
 
 

@@ -26,7 +26,7 @@ def run_again(devices: Devices, port: int) -> None:
     for name in ("home", "phone"):
         at = devices.begin(name, "run")
         at.answer("Passphrase: ", f"the passphrase of {name}")
-        at.see("this device runs")
+        at.see("running on this device")
 
 
 def test_the_coordinator_moves_to_another_address(synced_wallet: SyncedWallet) -> None:

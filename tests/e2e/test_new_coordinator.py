@@ -1,4 +1,6 @@
-"""The coordinator is destroyed in mid-request: its words and the roster make another, and the request ends."""
+"""A coordinator destroyed during a request is restored from its seed phrase and the roster, and the request
+completes.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 
 def requests_of(cluster: CrashCluster, name: str) -> set[bytes]:
-    """The ids of all requests on a party's disk."""
+    """Return the ids of all requests in a party's database."""
     with Store.open(DataDir(cluster.datadir(name), NETWORK).database) as store:
         entries = [read(record) for record in store.read()]
     kept = [entry for entry in entries if isinstance(entry, RequestRecord)]
@@ -47,7 +49,7 @@ def test_a_new_coordinator_with_an_empty_database_ends_the_same_request(
         cluster.stop(COORDINATOR, kill=True)
         shutil.rmtree(cluster.datadir(COORDINATOR))
 
-        # What the owner types on the new machine.
+        # The command that the owner runs on the new machine.
         rebuilt = cluster.run(
             COORDINATOR,
             *("recover", "--role", "coordinator", "--name", COORDINATOR, "--yes", "--kdf-memory", "19"),
@@ -75,7 +77,7 @@ def test_a_new_coordinator_with_an_empty_database_ends_the_same_request(
 
 
 def test_a_spare_coordinator_ends_what_the_first_began(tmp_path: Path) -> None:
-    """Two in the roster: the first is killed for good in mid-request, and nobody has to do anything."""
+    """With two coordinators, killing the first during a request needs no action from anybody."""
     with CrashCluster(tmp_path / "c", profiles(), kdf_memory_mib=19, spares=("spare",)) as cluster:
         cluster.create()
         cluster.accept_roster()
@@ -109,7 +111,7 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
         roster = str(root / "roster.json")
         base = ("recover", "--role", "coordinator", "--yes", "--kdf-memory", "19", "--words-file", str(words))
         for name, more, code, said in (
-            (COORDINATOR, ("--name", COORDINATOR, "--roster", roster), 3, "exists already"),
+            (COORDINATOR, ("--name", COORDINATOR, "--roster", roster), 3, "datadir-exists"),
             ("new", ("--name", "home", "--roster", roster), 2, "no coordinator home"),
             ("new", ("--name", COORDINATOR), 2, "--roster"),
             ("new", ("--name", COORDINATOR, "--roster", str(words)), 3, "words"),
@@ -122,5 +124,5 @@ def test_what_makes_no_coordinator_is_said_in_one_line(enrolled: Path, tmp_path:
         base = (*base[:-1], str(others))
         done = cluster.run("new", *base, "--name", COORDINATOR, "--roster", roster, passphrase=True)
         assert done.code == 3
-        assert "not those of coordinator" in json.dumps(done.facts) + done.talk
+        assert done.facts["error"]["code"] == "wrong-seed"
         assert not cluster.datadir("new").exists()

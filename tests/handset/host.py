@@ -9,7 +9,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from assent._device.page_files import page_folder, published
+from assent._device.page_files import page_folder, publish_page
 
 
 class Host(ThreadingHTTPServer):
@@ -18,7 +18,7 @@ class Host(ThreadingHTTPServer):
     request_queue_size = 64
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.release, self.is_off = folder, published(page_folder(), folder)[0], False
+        self.folder, self.release, self.is_off = folder, publish_page(page_folder(), folder)[0], False
         super().__init__(("127.0.0.1", 0), partial(_Quiet, directory=str(folder)))
         self.where = f"localhost:{self.server_port}"
         self.url = f"http://{self.where}/"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from assent._device.page_files import page_folder, published
+from assent._device.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
 from phone.build.inputs import ROOT, BuildError, unpack
 from phone.build.page import OURS, _listed
@@ -55,7 +55,7 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
     release = _listed(page)
     with zipfile.ZipFile(wheel(page, tmp_path / "dist")) as made:
         made.extractall(tmp_path / "installed")
-    assert published(page_folder(tmp_path / "installed"), tmp_path / "host") == (release, 4)
+    assert publish_page(page_folder(tmp_path / "installed"), tmp_path / "host") == (release, 4)
     (page / "index.html").write_text("y")
     with pytest.raises(ConfigError, match="altered"):
         wheel(page, tmp_path / "dist")

@@ -74,7 +74,7 @@ class Life:
         held.join()
         self.line_was_down()  # between the table's door and the coordinator's
         self.chain = held.gives("regtest", "--port", str(free_port()))
-        self.chain.see("in another terminal")
+        self.chain.see("In another terminal")
 
     @property
     def phone(self):
@@ -203,7 +203,7 @@ class Life:
             os.kill(coordinator, signal.SIGKILL)
         self.phone.reads("no connection")
         self.held.devices.run("home", "stop")
-        self.held.gives("run").see("this device runs")
+        self.held.gives("run").see("running on this device")
         self.mined(at)
         self.line_was_down()
 

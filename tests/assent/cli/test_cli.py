@@ -90,7 +90,7 @@ def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
     assert init("home", "node", "--anchor", str(file), "--json") == 0
     out, err = capsys.readouterr()
     assert json.loads(out)["anchor"] == str(file)
-    assert "on the disk of its data directory" in err
+    assert "on the same disk as its data directory" in err
     datadir = DataDir(home / "home", "regtest")
     with opened(datadir, "node") as party:
         assert party.config.anchor == str(file)
@@ -105,13 +105,13 @@ def test_an_anchor_is_not_inside_its_node_and_goes_when_the_node_is_not_made(
     home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert init("home", "node", "--anchor", str(home / "home" / "regtest" / "a")) == 2
-    assert "inside the data directory" in error_of(capsys)
+    assert "outside the data directory" in error_of(capsys)
     (home / "other").mkdir(mode=0o700)
 
     def full(*_: object, **__: object) -> None:
         raise StateError("full")
 
-    monkeypatch.setattr("assent.cli.setup.make_datadir", full)
+    monkeypatch.setattr("assent._device.new_party.make_datadir", full)
     assert init("home", "node", "--anchor", str(home / "other" / "a")) == 3
     assert "full" in error_of(capsys)
     assert list((home / "other").iterdir()) == []
@@ -119,7 +119,7 @@ def test_an_anchor_is_not_inside_its_node_and_goes_when_the_node_is_not_made(
 
 def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert init("home") == 0
-    assert "It has no anchor, a small file" in capsys.readouterr().err
+    assert "has no anchor (a small file" in capsys.readouterr().err
     assert init("laptop", "client") == 0
     assert "no anchor" not in capsys.readouterr().err
 
@@ -127,7 +127,7 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
-        (["init", "--role", "node", "--name", "Home"], 2, "a name is"),
+        (["init", "--role", "node", "--name", "Home"], 2, "invalid name"),
         (["init", "--role", "node", "--name", "n\x1b[2J"], 2, "\\x1b[2J"),
         (["init", "--role", "king", "--name", "home"], 2, "--role"),
         (["init", "--role", "coordinator", "--name", "relay"], 2, "--listen"),
@@ -135,16 +135,20 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
         (
             ["init", "--role", "client", "--name", "c", "--listen", "tcp://127.0.0.1:1"],
             2,
-            "only a coordinator",
+            "--listen is only for --role coordinator",
         ),
-        (["init", "--role", "client", "--name", "c", "--policy", "p"], 2, "only a node"),
-        (["init", "--role", "client", "--name", "c", "--quorum-role", "p"], 2, "role in a quorum"),
+        (["init", "--role", "client", "--name", "c", "--policy", "p"], 2, "--policy is only for --role node"),
+        (
+            ["init", "--role", "client", "--name", "c", "--quorum-role", "p"],
+            2,
+            "--quorum-role is only for --role node",
+        ),
         (["init", "--role", "person", "--name", "c", "--quorum-role", "p"], 2, "--person-role"),
         (["init", "--role", "node", "--name", "c", "--person-role", "p"], 2, "--role person"),
-        (["init", "--role", "person", "--name", "c", "--person-role", "P"], 2, "a name is"),
-        (["init", "--role", "person", "--name", "c", *["--person-role", "p"] * 2], 2, "each role once"),
+        (["init", "--role", "person", "--name", "c", "--person-role", "P"], 2, "invalid name"),
+        (["init", "--role", "person", "--name", "c", *["--person-role", "p"] * 2], 2, "each only once"),
         (["init", "--role", "person", "--name", "c", "--person", "ann"], 2, "--role client"),
-        (["init", "--role", "client", "--name", "c", "--person", "Ann"], 2, "a name is"),
+        (["init", "--role", "client", "--name", "c", "--person", "Ann"], 2, "invalid name"),
         (["init", "--role", "node", "--name", "c", "--kdf-memory", "18"], 2, "between 19"),
         (["init", "--role", "node", "--name", "c", "--policy", "missing.yaml"], 3, "missing.yaml"),
         (["init", "--role", "node", "--name", "c"], 2, "--passphrase-file"),
@@ -155,8 +159,8 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
             f"--passphrase-fd {CLOSED}",
         ),
         (["init", "--role", "client", "--name", "c", "--anchor", "/a/b"], 2, "--role node"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "a/b"], 2, "the full path"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"], 2, "the full path"),
+        (["init", "--role", "node", "--name", "c", "--anchor", "a/b"], 2, "absolute file path"),
+        (["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"], 2, "absolute file path"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/absent/c.anchor"], 3, "/absent: no such"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null/c.anchor"], 3, "not a directory"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null"], 3, "of its own"),
@@ -220,8 +224,8 @@ def test_a_roster_is_built_shown_accepted_once_and_never_changed(
     parts = [str(path) for path in sorted(home.glob("*/regtest/public.json"))]
     assert run(["roster", "build", "--out", "other.json", *parts]) == 0
     capsys.readouterr()
-    assert run(["roster", "accept", "other.json", "--yes", "--datadir", "one"]) == 3
-    assert "new epoch" in error_of(capsys)
+    assert run(["roster", "accept", "other.json", "--yes", "--datadir", "one", "--json"]) == 3
+    assert json.loads(capsys.readouterr().out)["error"]["code"] == "roster-already-accepted"
     assert run(["roster", "build", "--out", "roster.json", *parts]) == 3
     assert "not overwritten" in error_of(capsys)
 

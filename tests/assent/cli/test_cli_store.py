@@ -1,4 +1,4 @@
-"""`assent store` and `assent recover --from-store`, in process, over both kinds of stores."""
+"""`assent store` and `assent recover --from-store`, run in process against both kinds of state store."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ MANY = 900
 
 @dataclass
 class Said:
-    """How a command ended."""
+    """A finished command: its exit code and output."""
 
     code: int
     facts: dict[str, object]
@@ -47,7 +47,7 @@ class Said:
 
 
 class Owner:
-    """One node's owner, with a store of one kind."""
+    """Runs commands as the owner of a node with one kind of state store."""
 
     def __init__(self, where: str, section: str, capsys: pytest.CaptureFixture[str]) -> None:
         self.where = where
@@ -219,7 +219,7 @@ def test_an_anchor_that_knows_of_more_refuses_the_store(owner: Owner) -> None:
     assert "damaged" in recover(owner, "--anchor", "anchor").talk
     Anchor(Path("anchor"), keys.anchor_key()).write(Head(head.height + 1, b"h" * 32), 0)
     old = recover(owner, "--anchor", "anchor")
-    assert (old.code, "the store is old" in old.talk) == (3, True)
+    assert (old.code, old.facts["error"]["code"]) == (3, "state-store-behind-anchor")
     assert not Path("new").exists()
     Anchor(Path("anchor"), keys.anchor_key()).write(head, 0)
     assert recover(owner, "--anchor", "anchor").code == 0
@@ -227,7 +227,7 @@ def test_an_anchor_that_knows_of_more_refuses_the_store(owner: Owner) -> None:
 
 
 def test_a_wallet_of_one_comes_back_with_its_budgets_used_up(owner: Owner) -> None:
-    """Nobody else could say that records are missing."""
+    """No peer could notice that records are missing."""
     member = CharterMember(b"i" * 32, b"\x02" * 33, b"\x02" * 33)
     charter = Charter(1, "regtest", bytes(32), WALLET, "lone", "musig2", "1", 0, 1, (member,))
     with opened(NODE, "node") as party:
@@ -237,8 +237,8 @@ def test_a_wallet_of_one_comes_back_with_its_budgets_used_up(owner: Owner) -> No
     assert (done.facts["budgets"], done.facts["wallets"]) == ("exhausted", ["lone"])
     assert records("new")[: MANY + 2] == records()
     assert [record.kind for record in records("new")[MANY + 2 :]] == ["recovered", "used"]
-    assert "nobody who could vouch" in done.talk
-    assert "peers have vouched" not in done.talk
+    assert "every budget starts exhausted" in done.talk
+    assert "until its peers confirm" not in done.talk
 
 
 def test_a_wallet_of_one_beside_others_is_told_of_its_peers_too(owner: Owner) -> None:
@@ -253,8 +253,8 @@ def test_a_wallet_of_one_beside_others_is_told_of_its_peers_too(owner: Owner) ->
     owner.do("store", "renew", "--datadir", "node")
     done = recover(owner)
     assert done.facts["budgets"] == "exhausted"
-    assert "nobody who could vouch" in done.talk
-    assert "peers have vouched" in done.talk
+    assert "every budget starts exhausted" in done.talk
+    assert "until its peers confirm" in done.talk
 
 
 @pytest.mark.slow
@@ -289,12 +289,12 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["store", "show", "--datadir", "other"], 3, "names no `state_store:`"),
-        (["store", "show", "--datadir", "relay"], 3, "names no `state_store:`"),
+        (["store", "show", "--datadir", "other"], 3, "no `state_store:` section"),
+        (["store", "show", "--datadir", "relay"], 3, "no `state_store:` section"),
         (["recover", "--name", "x"], 2, "--from-store"),
         (["recover", "--from-store", "s", "--backup", "b"], 2, "either"),
         (["recover", "--backup", "b"], 2, "--name"),
-        (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "write the full path of a file"),
+        (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "absolute file path"),
         (["recover", "--role", "coordinator", "--name", "x", "--from-store", "s"], 2, "no state store"),
         (["recover", "--from-store", "http://store.example/vss"], 2, "write https"),
         (["recover", "--from-store", "s", "--store-id", "a/b"], 2, "--store-id"),

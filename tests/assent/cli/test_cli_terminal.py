@@ -1,4 +1,4 @@
-"""The command at a terminal: it asks, does not echo, lets a wrong passphrase be corrected, and can be interrupted."""
+"""Commands on a terminal: they prompt without echo, allow a passphrase to be retyped, and can be interrupted."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ POLICY = ["policy", "set", str(Path(__file__).parents[3] / "configs" / "home.yam
 
 
 SHELL = ["/bin/sh", "-c", '"$@"; echo "ended: $?"; read -r line; echo "the shell read: $line"', "sh"]
-"""A command as a person starts it: what it leaves in the terminal, the shell takes for the next one."""
+"""A shell that runs the command and then reads any input that it left unread."""
 
 
 def converse(
     home: Path, arguments: list[str], answers: list[tuple[str, str]], shell: Sequence[str] = ()
 ) -> tuple[int, str]:
-    """Run a command at a pseudo terminal and answer each question once it was asked; exit code and all output."""
+    """Run a command on a pseudo-terminal, answering each prompt as it appears. Return the exit code and the output."""
     command = [*shell, sys.executable, "-c", "from assent.cli import main; main()", *arguments]
     pid, terminal = pty.fork()
     if pid == 0:
-        # As a person's shell starts it; a job in the background would inherit a Ctrl-C that is ignored.
+        # Start it as an interactive shell would: a background job inherits an ignored SIGINT.
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         os.chdir(home)
         os.execv(command[0], command)
@@ -55,7 +55,7 @@ def converse(
         shown += piece
         if answers and answers[0][0].encode() in shown[heard:]:
             heard = len(shown)
-            time.sleep(0.05)  # the question is written before the terminal stops to echo
+            time.sleep(0.05)  # the prompt is written before echo is turned off
             if answers[0][1] == " ":
                 await_raw(terminal)
             os.write(terminal, answers.pop(0)[1].encode())
@@ -101,7 +101,7 @@ def test_an_interrupted_init_leaves_nothing(tmp_path: Path) -> None:
 
 
 def test_the_words_of_a_new_device_go_into_no_file(tmp_path: Path) -> None:
-    """`2>log` is typed when something fails; anybody might read that file."""
+    """People add `2>log` when something fails, and anybody might read that file."""
     log = ["/bin/sh", "-c", '"$@" 2>log; echo "ended: $?"', "sh"]
     _, shown = converse(tmp_path, ["start", "--datadir", "home"], [("ended: ", "")], log)
     assert "ended: 2" in shown
@@ -113,7 +113,7 @@ CLEARED = "\x1b[H\x1b[2J\x1b[3J"
 
 def test_the_words_are_gone_from_the_screen_after_the_key_press_and_not_before(tmp_path: Path) -> None:
     typed = [("New passphrase", "hush\n"), ("Repeat", "hush\n\n \n")]
-    typed += [("clears the screen...", " ")]  # what was typed before it was asked takes nothing away
+    typed += [("will be cleared...", " ")]  # input typed before the prompt is discarded
     code, shown = converse(tmp_path, INIT, typed)
     assert code == 0, shown
     before, after = shown.split(CLEARED)
@@ -121,12 +121,12 @@ def test_the_words_are_gone_from_the_screen_after_the_key_press_and_not_before(t
     assert all(f"{at}. {word}" in before for at, word in enumerate(words, 1))
     assert "Press any key" in before
     assert not any(f". {word}" in after for word in words)
-    assert "Not on paper?" in after
+    assert "If you did not write them down" in after
 
 
 @pytest.fixture
 def lost(tmp_path: Path) -> tuple[Path, tuple[str, ...]]:
-    """A coordinator's roster, and its words."""
+    """Create a coordinator with a roster, and return its seed phrase."""
     (tmp_path / "pass").write_text("hush")
     (tmp_path / "pass").chmod(0o600)
     for role, *more in (("coordinator", "--listen", "tcp://127.0.0.1:9"), ("node",), ("client",)):
@@ -147,7 +147,7 @@ def rows(words: Sequence[str]) -> list[str]:
 
 
 def came_back(home: Path, words: Sequence[str], ended: tuple[int, str], *, seen: bool = False) -> None:
-    """The same seed, no word of it at the shell, and none on the screen that nobody wanted there."""
+    """Check that the seed is the same, and that no word of it reached the shell or was shown unasked."""
     code, shown = ended
     assert code == 0, shown
     assert "ended: 0" in shown
@@ -183,14 +183,16 @@ def test_a_wrong_word_is_asked_again_and_a_misread_one_is_put_right(
     typed = [
         ("Word 1 of 24", f"{words[0][:4]} {words[1].upper()} abandom {words[3]}\n"),
         ("Word 3 of 24", f"{words[2]}\n"),
-        ("Word 4 of 24", "?\n"),  # from here on it is shown
+        ("Word 4 of 24", "?\n"),  # input is echoed from here on
         ("Word 4 of 24", f"  {words[3]}  \n"),
         ("Word 5 of 24", f"{other} {' '.join(words[5:])}\n"),
     ]
-    _, shown = converse(home, RECOVER, [*typed, ("Number and right", "\x04"), ("ended: 130", "\n")], SHELL)
+    _, shown = converse(
+        home, RECOVER, [*typed, ("Position and correct", "\x04"), ("ended: 130", "\n")], SHELL
+    )
     assert "word 3 of the seed phrase is not on the" in shown
     assert not (home / "new").exists()
-    mended = [*typed, ("Number and right word", f"5 {words[4]}\n"), ("ended", "next\n")]
+    mended = [*typed, ("Position and correct word", f"5 {words[4]}\n"), ("ended", "next\n")]
     came_back(home, words, converse(home, RECOVER, mended, SHELL), seen=True)
 
 
@@ -214,6 +216,6 @@ def test_who_pipes_a_file_is_still_asked_at_the_terminal(lost: tuple[Path, tuple
     home, _ = lost
     accept = ["roster", "accept", "-", "--datadir", "coordinator"]
     for answer, ended in (("no\n", 3), ("y\n", 0)):
-        asked = [("Do all parties see these twelve words?", answer)]
+        asked = [("Do all parties see this same fingerprint?", answer)]
         code, shown = converse(home, accept, asked, ["/bin/sh", "-c", 'cat roster.json | "$@"', "sh"])
         assert code == ended, shown

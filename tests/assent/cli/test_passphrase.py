@@ -1,4 +1,4 @@
-"""`assent passphrase`: one new passphrase for all parties of a device, and never none that opens them."""
+"""`assent passphrase` changes the passphrase of all of a device's parties, and never leaves one unreadable."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from assent._device import passphrase
 from assent._device.joining.device import Device
-from assent.cli import passphrase
 from assent.cli.commands import run
 from cluster.errors import WrongPassphrase
 from cluster.keys.sealed import MINIMUM_COST
@@ -41,7 +41,7 @@ def changed(by: str = "old") -> int:
 
 
 def opened_by(datadir: DataDir) -> set[bytes]:
-    """Which of the two passphrases open a party, always to the same seed."""
+    """Return the passphrases, of the old and the new, that decrypt a party's seed."""
     found = set()
     for known in (OLD, NEW):
         try:
@@ -99,6 +99,6 @@ def test_after_a_power_cut_in_the_middle_the_same_command_goes_on(
     assert sum(one == {NEW} for one in found) == after
     if after:
         assert run(["run", "--datadir", "home", "--passphrase-file", "old"]) == 7
-        assert "`assent passphrase` goes on" in capsys.readouterr().err
+        assert "run `assent passphrase` again" in capsys.readouterr().err
     assert changed() == 0
     assert [opened_by(one) for one in parties(node)] == [{NEW}] * 3

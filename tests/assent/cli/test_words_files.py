@@ -1,4 +1,4 @@
-"""The 24 words in a file are read however it was saved, and from standard input."""
+"""A seed phrase is read from a file in any common encoding and layout, and from standard input."""
 
 from __future__ import annotations
 

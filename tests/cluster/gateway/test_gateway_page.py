@@ -1,4 +1,4 @@
-"""The page as the door serves it, over HTTP and HTTPS, and as it is written for a web host."""
+"""The phone app as the gateway serves it over HTTP and HTTPS, and as it is exported for a web host."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from websockets.sync.client import connect
 from worlds.certificates import certificate
 
 from assent._device.gateway import gateway_address
-from assent._device.page_files import page_folder, published
+from assent._device.page_files import page_folder, publish_page
 from cluster.errors import ConfigError, StateError
 from cluster.gateway.page import Page
-from cluster.gateway.server import MOST_GIVEN, Answer, GatewayServer, Tls
+from cluster.gateway.server import MAX_BYTES_IN_FLIGHT, Answer, GatewayServer, Tls
 from cluster.process.gateway_config import GatewayConfig
 
 
 @pytest.fixture
 def page(tmp_path: Path) -> Path:
-    """A small page with its list, as a build leaves it."""
+    """Write a small phone app with its list of hashes, as a build does."""
     folder = tmp_path / "page"
     (folder / "views").mkdir(parents=True)
     (folder / "index.html").write_text("<!doctype html><title>Assent</title>")
@@ -55,7 +55,7 @@ def got(line: http.client.HTTPConnection, path: str, **headers: str) -> tuple[in
 
 def test_a_browser_gets_the_files_and_nothing_else(page: Path, tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("not for you")
-    with GatewayServer("127.0.0.1", 0, talks={}, get=Page(page).get) as gateway:
+    with GatewayServer("127.0.0.1", 0, handlers={}, get=Page(page).get) as gateway:
         line = http.client.HTTPConnection("127.0.0.1", gateway.port, timeout=10)
         status, headers, body = got(line, "/")
         assert (status, body) == (200, (page / "index.html").read_bytes())
@@ -79,10 +79,10 @@ def test_a_browser_gets_the_files_and_nothing_else(page: Path, tmp_path: Path) -
 
 
 def test_what_browsers_do_not_take_fills_no_memory() -> None:
-    whole = Answer(bytes(MOST_GIVEN // 4), {})
+    whole = Answer(bytes(MAX_BYTES_IN_FLIGHT // 4), {})
     ask = b"GET /large HTTP/1.1\r\nHost: x\r\n\r\n"
     with (
-        GatewayServer("127.0.0.1", 0, talks={}, get=lambda path, headers: whole) as gateway,
+        GatewayServer("127.0.0.1", 0, handlers={}, get=lambda path, headers: whole) as gateway,
         ExitStack() as lines,
     ):
         said = []
@@ -94,16 +94,16 @@ def test_what_browsers_do_not_take_fills_no_memory() -> None:
 
 
 def test_a_folder_without_a_page_is_none(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="no page is here"):
+    with pytest.raises(ConfigError, check=lambda error: error.code == "phone-app-missing"):
         Page(tmp_path)
 
 
 def test_it_is_written_for_a_web_host_and_again_over_an_older_one(page: Path, tmp_path: Path) -> None:
     folder = tmp_path / "host"
-    release, count = published(page, folder)
+    release, count = publish_page(page, folder)
     assert release in (folder / "sw.js").read_text()
     assert count == len([path for path in folder.rglob("*") if path.is_file()]) == 6
-    assert published(page, folder) == (release, count)
+    assert publish_page(page, folder) == (release, count)
 
 
 def test_the_page_is_found_where_it_was_built(page: Path, tmp_path: Path) -> None:
@@ -117,23 +117,23 @@ def test_the_page_is_found_where_it_was_built(page: Path, tmp_path: Path) -> Non
 def test_an_altered_page_is_not_written(page: Path, tmp_path: Path) -> None:
     altered = page / "lib.wasm"
     altered.write_bytes(bytes(4999) + b"x")
-    with pytest.raises(ConfigError, match=r"lib\.wasm: was altered"):
-        published(page, tmp_path / "host")
+    with pytest.raises(ConfigError, match=r"lib\.wasm has changed"):
+        publish_page(page, tmp_path / "host")
     altered.write_bytes(bytes(5000))
     (page / "sw.js").write_text("const RELEASE = 'another';\n")
-    with pytest.raises(ConfigError, match="belongs to another page"):
-        published(page, tmp_path / "host")
+    with pytest.raises(ConfigError, match="is from another release"):
+        publish_page(page, tmp_path / "host")
     (page / "files.json").unlink()
-    with pytest.raises(ConfigError, match="not whole"):
-        published(page, tmp_path / "host")
+    with pytest.raises(ConfigError, match="is incomplete"):
+        publish_page(page, tmp_path / "host")
     assert not (tmp_path / "host").exists()
 
 
 def test_what_else_lies_there_stays(page: Path, tmp_path: Path) -> None:
     (tmp_path / "photos").mkdir()
     (tmp_path / "photos" / "cat.jpg").write_text("cat")
-    with pytest.raises(StateError, match="something else is here"):
-        published(page, tmp_path / "photos")
+    with pytest.raises(StateError, check=lambda error: error.code == "directory-not-empty"):
+        publish_page(page, tmp_path / "photos")
     assert os.listdir(tmp_path / "photos") == ["cat.jpg"]
 
 
@@ -148,7 +148,7 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
     async def hello(connection) -> None:
         await connection.send(b"hello", 5)
 
-    with GatewayServer("127.0.0.1", 0, talks={"/letters": hello}, get=Page(page).get, tls=tls) as gateway:
+    with GatewayServer("127.0.0.1", 0, handlers={"/letters": hello}, get=Page(page).get, tls=tls) as gateway:
         trust = ssl.create_default_context(cafile=str(file))
         with connect(f"wss://localhost:{gateway.port}/letters", ssl=trust) as line:
             assert line.recv() == b"hello"
@@ -168,12 +168,14 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
 def test_a_certificate_that_is_none_is_said(tmp_path: Path) -> None:
     file = tmp_path / "cert.pem"
     for _ in range(2):
-        with pytest.raises(ConfigError, match=r"cert\.pem: no certificate with its key"):
+        with pytest.raises(
+            ConfigError, match=r"cert\.pem", check=lambda error: error.code == "invalid-certificate"
+        ):
             Tls(file, file)
         file.write_text("no certificate")
 
 
 @pytest.mark.parametrize("network", ["mainnet", "testnet4"])
 def test_no_gateway_serves_the_page_where_money_counts(network: str) -> None:
-    with pytest.raises(ConfigError, match="no door serves the page"):
+    with pytest.raises(ConfigError, check=lambda error: error.code == "phone-app-not-allowed"):
         gateway_address(GatewayConfig(serves_page=True), network)

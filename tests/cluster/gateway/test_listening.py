@@ -1,4 +1,4 @@
-"""Where `assent start --phone` has the gateway listen."""
+"""The address that the gateway listens on with `assent start --phone`."""
 
 import socket
 import ssl
@@ -45,7 +45,7 @@ def test_a_gateway_with_a_certificate_for_localhost_serves_tls_on_loopback(tmp_p
     place = gateway_address(
         PhoneOptions(True, PAGE, f"localhost:{port}", pem, pem).config("signet"), "signet"
     )
-    assert place.host == "127.0.0.1"  # before it is opened: no test listens elsewhere
+    assert place.host == "127.0.0.1"  # checked before opening: tests listen only on loopback
     with place.open({}) as gateway, socket.create_connection(("127.0.0.1", port)) as connection:
         assert gateway.listener.getsockname() == ("127.0.0.1", port)
         ssl.create_default_context(cafile=pem).wrap_socket(connection, server_hostname="localhost").close()

@@ -1,0 +1,54 @@
+"""Prepare a coordinator's process: its sandbox, its gateway and its notifications."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from cluster.process.gateway_config import GatewayConfig
+from cluster.process.party import Party
+from cluster.process.sandbox import shut_out
+from cluster.process.serving_coordinator import Beside
+from cluster.storage.datadir import DataDir
+
+__all__ = ["hide_device_secrets", "phone_services"]
+
+
+def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
+    """Deny this process the files that could reveal its device's share or authorise payments.
+
+    `datadir` is the coordinator's, below the node's. Return "" on success, or why the system has no sandbox.
+    """
+    paths = [DataDir(datadir.root.parent, network).path for network in networks]
+    if credentials := os.environ.get("CREDENTIALS_DIRECTORY"):
+        # Any process of a systemd service can read the passphrase there. Only root can list the directory above.
+        paths.append(Path(credentials).parent)
+    if runtime := os.environ.get("XDG_RUNTIME_DIR"):
+        paths.append(Path(runtime))  # the tokens of unlocked terminals
+    own = datadir.path.resolve()
+    return shut_out(*(path for path in paths if not own.is_relative_to(path.resolve())))
+
+
+def phone_services(
+    party: Party, listen: str | None, *, serves_page: bool, on_failed_notification: Callable[[str], None]
+) -> Callable[[], AbstractContextManager[Beside]] | None:
+    """Validate the gateway's settings, and return what starts it and the push notifier. None if neither is used.
+
+    `listen` and `serves_page` override `door:` in config.yaml.
+    """
+    gateway = party.config.door
+    if listen is not None or serves_page:
+        gateway = gateway or GatewayConfig()
+        gateway = replace(gateway, listen=listen or gateway.listen)
+        gateway = replace(gateway, serves_page=True, page="") if serves_page else gateway
+    if gateway is None and not party.config.tell:
+        return None
+    from assent._device.gateway import open_phones
+
+    if gateway is not None:
+        gateway.check()
+    return partial(open_phones, gateway, party, on_failed_notification)

@@ -1,0 +1,184 @@
+"""Check a device for problems that could lose funds or delay payments, and say how to fix each."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from enum import StrEnum
+from pathlib import Path
+
+from msgspec import Struct
+
+from assent._client.backup_copies import has_copy_outside
+from assent._client.sync_progress import SyncProgress
+from assent._device.anchors import is_on_data_disk
+from assent.events import Progress
+from assent.node import Node
+from chain.source import ChainFault
+from cluster.admin.replies import NodeStatus
+from cluster.errors import ClusterError, ConfigError
+from cluster.messages.states import Stage
+from cluster.process.config import Config, read_config
+from cluster.storage.datadir import DataDir
+from cluster.transport.connector import LinkState
+from cluster.walletdb.backends import reach
+from cluster.wallets.backup import read_backup
+
+__all__ = ["Problem", "ProblemCode", "find_problems"]
+
+CONNECT_S = 5.0
+"""Seconds that a node that has just started gets to connect to its coordinators."""
+
+_LOOPBACK = ("tcp://127.", "tcp://localhost:", "tcp://[::1]:")
+
+
+class ProblemCode(StrEnum):
+    """The kinds of problem. The values appear in the JSON output and do not change."""
+
+    NO_ANCHOR = "no-anchor"
+    ANCHOR_MISSING = "anchor-away"
+    ANCHOR_ON_DATA_DISK = "anchor-beside"
+    STOPPED = "stopped"
+    COORDINATOR_UNREACHABLE = "coordinator-away"
+    WRONG_CLOCK = "clock"
+    NO_POLICY = "no-policy"
+    NO_BACKUP_ELSEWHERE = "no-copy-outside"
+    ONE_MACHINE = "one-machine"
+    CHAIN_UNREACHABLE = "chain-away"
+
+
+class Problem(Struct, frozen=True):
+    """One problem: `text` says what is wrong, and `do` says how to fix it."""
+
+    code: ProblemCode
+    text: str
+    do: str
+
+
+def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
+    """Check a node or a client, and the client on the same device if there is one.
+
+    `progress` receives the chain backend's sync progress and warnings.
+
+    Raises:
+        ConfigError: the data directory belongs to another role.
+    """
+    config = read_config(datadir)
+    if config.role not in {"node", "client"}:
+        raise ConfigError(
+            f"{datadir.path}: this is a {config.role}'s data directory; run this command on a node or a client",
+            code="wrong-role",
+        )
+    problems: list[Problem] = []
+    if config.role == "node":
+        problems += _check_anchor(datadir, config)
+        problems += _check_node(Node(datadir), config)
+    problems += _check_backend(datadir, progress)
+    client = datadir.beside("client")
+    if client.config_file.exists():
+        client.open()
+        problems += _check_backend(client, progress)
+    return problems
+
+
+def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
+    fix = (
+        f"add `anchor: /media/key/{config.name}.anchor` (a file on another disk that stays attached) to "
+        f"{datadir.config_file}, then run `assent stop` and `assent run` while the other devices are online"
+    )
+    if not config.anchor:
+        text = "no anchor: after a restart this node signs nothing until its peers answer"
+        yield Problem(ProblemCode.NO_ANCHOR, text, fix)
+    elif not Path(config.anchor).parent.is_dir():
+        text = f"the disk that holds the anchor is missing: {config.anchor}"
+        yield Problem(ProblemCode.ANCHOR_MISSING, text, "attach and mount that disk")
+    elif is_on_data_disk(config.anchor, datadir):
+        text = (
+            "the anchor is on the same disk as the node's data, so it cannot detect a rollback of that disk"
+        )
+        yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
+
+
+def _check_node(node: Node, config: Config) -> Iterator[Problem]:
+    if not node.is_running():
+        text = "this node is not running, so it cannot sign"
+        yield Problem(ProblemCode.STOPPED, text, "start it with `assent run`")
+        return
+    status = _status_once_connected(node)
+    yield from _check_links(node.datadir, status)
+    if status.clock_off_ms:
+        fix = "run `sudo timedatectl set-ntp true`, or set the clock by hand"
+        yield Problem(ProblemCode.WRONG_CLOCK, f"wrong clock: {status.clocks_say}", fix)
+    if not status.policies:
+        text = "this node has no active policy, so it refuses every request"
+        yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
+    yield from _check_backups(node.datadir, status)
+    if status.wallets and not config.coordinators:
+        yield from _check_separate_machines(node, status.wallets[0].name)
+
+
+def _status_once_connected(node: Node) -> NodeStatus:
+    """Return the node's status as soon as all its coordinators are connected, or after `CONNECT_S` seconds."""
+    deadline = time.monotonic() + CONNECT_S
+    while True:
+        status = node.status()
+        connected = all(state == LinkState.CONNECTED.value for state in status.links.values())
+        if connected or time.monotonic() > deadline:
+            return status
+        time.sleep(0.2)
+
+
+def _check_links(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
+    for name, state in status.links.items():
+        if state != LinkState.CONNECTED.value:
+            yield Problem(
+                ProblemCode.COORDINATOR_UNREACHABLE,
+                f"coordinator {name} cannot be reached ({state}), so its payment requests do not arrive here",
+                "run `assent run` on its device; if its address has changed, set the new one under `coordinators:` "
+                f"in {datadir.config_file} (see `assent pages start-and-join`)",
+            )
+
+
+def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
+    for wallet in status.wallets:
+        if wallet.stage == Stage.COMPLETE and not has_copy_outside(datadir, wallet.wallet_id):
+            yield Problem(
+                ProblemCode.NO_BACKUP_ELSEWHERE,
+                f"no backup of wallet {wallet.name} has been verified on another disk",
+                f"run `assent backup show --wallet {wallet.name} --out /media/stick/{wallet.name}.json`, then "
+                "`assent backup check` on that file; keep it with a seed phrase, away from all devices",
+            )
+
+
+def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:
+    """If every coordinator's address is on loopback, all devices must be on this machine."""
+    roster = read_backup(node.backup(wallet).file.encode())[0].read_roster()
+    endpoints = [coordinator.endpoint for coordinator in roster.coordinators]
+    if all(endpoint.startswith(_LOOPBACK) for endpoint in endpoints):
+        yield Problem(
+            ProblemCode.ONE_MACHINE,
+            f"all devices are on this machine ({endpoints[0]}), so anyone who takes it or its disk has them all",
+            "this is fine for testing; for real funds, use separate devices: `assent start --listen HOST:7711`",
+        )
+
+
+def _check_backend(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
+    config = read_config(datadir)
+    if not config.chain and (config.role == "node" or config.network == "regtest"):
+        return  # there is no default backend for a node or on regtest
+    reporter = SyncProgress(progress)
+    try:
+        with closing(
+            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
+        ) as source:
+            source.follow()
+            for warning in source.warnings():
+                reporter.warn(f"warning: {warning}")
+    except (ChainFault, ClusterError) as fault:
+        command = "assent chain use URL --node" if config.role == "node" else "assent chain use URL"
+        yield Problem(
+            ProblemCode.CHAIN_UNREACHABLE,
+            f"the {config.role}'s chain backend does not work: {fault}",
+            f"start it, or choose another with `{command}`",
+        )

@@ -1,0 +1,96 @@
+"""Progress events of device set-up and state store maintenance."""
+
+from __future__ import annotations
+
+from assent.events import Event, Level
+
+__all__ = [
+    "AnchorOnDataDisk",
+    "ForeignObjects",
+    "NoAnchor",
+    "PartyCreated",
+    "RenewalProgress",
+    "SealingSeed",
+    "StoreExamined",
+]
+
+
+class SealingSeed(Event, frozen=True):
+    """A new seed is being encrypted, which takes as long as the key derivation."""
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return "Generating a seed and encrypting it with the passphrase..."
+
+
+class PartyCreated(Event, frozen=True):
+    """A new data directory is complete."""
+
+    role: str
+    name: str
+    network: str
+    datadir: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"Created {self.role} {self.name} on {self.network}: {self.datadir}"
+
+
+class NoAnchor(Event, frozen=True):
+    """A new node has no anchor."""
+
+    level = Level.WARNING
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return (
+            "This node has no anchor (a small file that detects a rollback of its data), so after each restart it "
+            "signs nothing until its peers have answered. To keep one on another disk, use --anchor or set "
+            "`anchor:` in config.yaml."
+        )
+
+
+class AnchorOnDataDisk(Event, frozen=True):
+    """A new node's anchor is on the same disk as its data directory."""
+
+    level = Level.WARNING
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return (
+            "This node's anchor is on the same disk as its data directory. The node starts without its peers, but "
+            "restoring an old image of that disk would roll back both unnoticed. Prefer another disk."
+        )
+
+
+class StoreExamined(Event, frozen=True):
+    """A state store was compared with the disk before a renewal. `fault` is empty if they agree."""
+
+    where: str
+    fault: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return self.fault or f"state store {self.where}: no problem found"
+
+
+class RenewalProgress(Event, frozen=True):
+    """A long renewal has written `written` of `total` records."""
+
+    written: int
+    total: int
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"{self.written} of {self.total} records written"
+
+
+class ForeignObjects(Event, frozen=True):
+    """A state store's keyspace holds objects that this node did not write."""
+
+    level = Level.WARNING
+    count: int
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"the state store also holds {self.count} objects that are not this node's"

@@ -1,0 +1,25 @@
+"""Load the keys of a node or coordinator into a hardened process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from cluster.keys.seed import Keys, Seed
+from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
+from cluster.process.party import Party
+
+__all__ = ["load_keys"]
+
+
+def load_keys(party: Party, open_seed: Callable[[], Seed], on_swap_risk: Callable[[str], None]) -> Keys:
+    """Lock this process's memory, call `open_seed`, limit the memory, and return the party's keys.
+
+    If the memory cannot be locked, `on_swap_risk` receives the reason before the seed is opened.
+    """
+    party.need_roster()
+    raise_descriptors()
+    if fault := lock_memory(MEMORY_BYTES):
+        on_swap_risk(fault)
+    seed = open_seed()
+    bound_memory(MEMORY_BYTES)  # only now, because the passphrase's key derivation needs more
+    return party.keys(seed)

@@ -1,0 +1,40 @@
+"""Change the passphrase that encrypts a device's seeds."""
+
+from __future__ import annotations
+
+from cluster.errors import UsageError, WrongPassphrase
+from cluster.keys.sealed import KdfCost
+from cluster.keys.seed import Seed
+from cluster.process.config import BESIDE
+from cluster.process.party import seal_seed, unseal_seed
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+
+__all__ = ["change_passphrase"]
+
+
+def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost: KdfCost) -> list[DataDir]:
+    """Encrypt the seeds of `datadir` and of the device's other parties with `new`, and return their directories.
+
+    `seed` is the seed of `datadir`, decrypted with `old`, and is wiped on success. After an interruption, the same
+    call finishes the change.
+    """
+    if new == old:
+        raise UsageError(
+            "the new passphrase is the same as the old one; nothing was changed", code="same-passphrase"
+        )
+    companions = [party for party in map(datadir.beside, BESIDE) if party.seed_file.exists()]
+    # Encrypt all before writing any. The node's comes last, so `old` opens it until the change is complete.
+    sealed = [(party, seal_seed(_unseal_with_either(party, old, new), new, cost)) for party in companions]
+    for party, data in (*sealed, (datadir, seal_seed(seed, new, cost))):
+        write_private(party.seed_file, data)
+    seed.wipe()
+    return [*companions, datadir]
+
+
+def _unseal_with_either(datadir: DataDir, old: bytes, new: bytes) -> Seed:
+    """Decrypt a seed that an interrupted change may already have encrypted with `new`."""
+    try:
+        return unseal_seed(datadir, old)
+    except WrongPassphrase:
+        return unseal_seed(datadir, new)

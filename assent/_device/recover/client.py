@@ -1,0 +1,98 @@
+"""Restore a client or an approver's device from its seed phrase, the roster and, for a client, wallet backups."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from assent._client.backup_swaps import give_client, swaps_of_file
+from assent._client.backups import birthdays, read_backup_file
+from assent._device.datadir import make_datadir, unused_datadir
+from assent._device.recover.common import (
+    Prompts,
+    Recovered,
+    RecoveryOptions,
+    check_network,
+    confirm_roster,
+    entry_named,
+    now_ms,
+    recovered_fields,
+    verified_part,
+)
+from assent._device.recover.events import ApproverRestored, ClientRestored
+from assent._device.roster import read_roster
+from assent.events import Progress
+from cluster.devices.taking import Read, taken
+from cluster.devices.wallet_book import WalletBook
+from cluster.errors import ConfigError, UsageError
+from cluster.messages.codec import encode
+from cluster.process.config import Config
+from cluster.records.journal import RosterRecord, note
+from cluster.records.log import Record
+from cluster.roster.roster import ClientEntry, PersonEntry, Roster
+from cluster.wallets.backup import BackupError
+
+__all__ = ["RecoveredClient", "client_records", "recover_client"]
+
+
+class RecoveredClient(Recovered, frozen=True):
+    """A restored client or approver, with the names of the wallets that its backups held."""
+
+    wallets: tuple[str, ...]
+
+
+def recover_client(
+    options: RecoveryOptions,
+    role: str,
+    roster_file: Path | None,
+    backup_files: Sequence[Path],
+    prompts: Prompts,
+    progress: Progress,
+) -> RecoveredClient:
+    """Write a new data directory for a party whose `role` is `client` or `person`.
+
+    The roster comes from `roster_file` or from the backups. If there are several sources, they must agree.
+    """
+    backups = [read_backup_file(path) for path in backup_files]
+    wallets = [wallet for _, wallet in backups]
+    roster = _common_roster(roster_file, backups)
+    check_network(options.network, roster)
+    entries: Sequence[ClientEntry | PersonEntry] = roster.clients if role == "client" else roster.people
+    entry = entry_named(entries, role, options.name)
+    datadir = unused_datadir(options.root, roster.network)
+    config = Config(role, entry.name, roster.network)
+    seed = prompts.seed()
+    part = verified_part(roster, config, seed, entry)
+    try:
+        records = client_records(roster, backups, options) + birthdays(backup_files, wallets, now_ms())
+    except BackupError as error:
+        raise ConfigError(str(error), code="invalid-backup") from None
+    confirm_roster(prompts, encode(roster))
+    make_datadir(datadir, config, seed, part, prompts.new_passphrase(), options.cost, records=records)
+    seed.wipe()
+    for path, wallet in zip(backup_files, wallets, strict=True):
+        give_client(swaps_of_file(progress, path), wallet, datadir)
+    names = tuple(wallet.charter.name for wallet in wallets)
+    progress(ClientRestored(entry.name, names) if role == "client" else ApproverRestored(entry.name))
+    return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
+
+
+def client_records(roster: Roster, backups: Sequence[Read], options: RecoveryOptions) -> list[Record]:
+    """Return a restored client's first records: the roster, and the wallets in `backups`."""
+    at_ms, next_unused = now_ms(), (options.next_receive, options.next_change)
+    wallets = taken(backups, WalletBook(), at_ms, lambda _: next_unused)
+    return [note(RosterRecord(at_ms, encode(roster))), *wallets]
+
+
+def _common_roster(roster_file: Path | None, backups: Sequence[Read]) -> Roster:
+    rosters = [backup.read_roster() for backup, _ in backups]
+    if roster_file is not None:
+        rosters.append(read_roster(roster_file))
+    if not rosters:
+        raise UsageError(
+            "the roster is needed: pass --roster with any party's roster file, or --backup with a wallet's backup",
+            code="missing-option",
+        )
+    if any(encode(roster) != encode(rosters[0]) for roster in rosters):
+        raise ConfigError("these files belong to different rosters", code="different-rosters")
+    return rosters[0]

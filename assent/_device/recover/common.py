@@ -1,0 +1,144 @@
+"""What every kind of recovery shares: its options, its questions to the user, and the checks against the roster."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Protocol, TypeVar
+
+from msgspec import Struct
+
+from assent._device.datadir import make_part
+from cluster.errors import ConfigError, StateError, UsageError
+from cluster.keys.sealed import KdfCost
+from cluster.keys.seed import Seed
+from cluster.process.config import Config
+from cluster.process.party import public_file
+from cluster.roster.public_part import PublicPart, own_entry
+from cluster.roster.roster import (
+    ClientEntry,
+    CoordinatorEntry,
+    NodeEntry,
+    PersonEntry,
+    Roster,
+    RosterError,
+    match_words,
+)
+from cluster.storage.datadir import DataDir
+
+__all__ = [
+    "Entry",
+    "Prompts",
+    "Recovered",
+    "RecoveryOptions",
+    "check_network",
+    "confirm_roster",
+    "entry_named",
+    "now_ms",
+    "part_of_entry",
+    "recovered_fields",
+    "verified_part",
+]
+
+Entry = NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry
+E = TypeVar("E", bound=Entry)
+
+
+class RecoveryOptions(Struct, frozen=True, kw_only=True):
+    """Which party to restore, and where.
+
+    Attributes:
+        root: the new `--datadir`, or None for the default location.
+        network: the network that the user expects, or None to take the roster's.
+        name: the party's name in the roster.
+        cost: the key derivation cost for the new passphrase.
+        next_receive: the first receive index known to be unused, or 0 if unknown.
+        next_change: the first change index known to be unused, or 0 if unknown.
+    """
+
+    root: Path | None
+    network: str | None
+    name: str
+    cost: KdfCost
+    next_receive: int = 0
+    next_change: int = 0
+
+
+class Prompts(Protocol):
+    """The questions that a recovery asks the user. It asks each at most once, and writes nothing before the last."""
+
+    def seed(self) -> Seed:
+        """Return the party's seed, from its seed phrase."""
+
+    def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
+        """Return True if another party sees the same roster fingerprint."""
+
+    def new_passphrase(self) -> bytes:
+        """Return the passphrase for the new data directory."""
+
+
+class Recovered(Struct, frozen=True):
+    """A restored party, with the paths of its new data directory and its public part."""
+
+    role: str
+    name: str
+    network: str
+    datadir: str
+    public_part: str
+
+
+def recovered_fields(config: Config, datadir: DataDir) -> tuple[str, str, str, str, str]:
+    """Return the fields of `Recovered`, in order."""
+    return config.role, config.name, config.network, str(datadir.path), str(public_file(datadir))
+
+
+def check_network(expected: str | None, roster: Roster) -> None:
+    """Raise UsageError if the user named another network than the roster's."""
+    if expected not in {None, roster.network}:
+        raise UsageError(
+            f"--network is {expected}, but the roster is for {roster.network}", code="wrong-network"
+        )
+
+
+def entry_named(entries: Sequence[E], role: str, name: str) -> E:
+    """Return the roster entry called `name`. Raise UsageError, listing the names, if there is none."""
+    for entry in entries:
+        if entry.name == name:
+            return entry
+    names = ", ".join(entry.name for entry in entries) or "none"
+    raise UsageError(f"--name: the roster has no {role} {name} (it has: {names})", code="not-in-roster")
+
+
+def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
+    """Derive the public part that the party of this roster entry has, if `seed` is its seed."""
+    if isinstance(entry, NodeEntry):
+        return make_part(config, seed, "", (entry.role,))
+    if isinstance(entry, CoordinatorEntry):
+        return make_part(config, seed, entry.endpoint, ())
+    if isinstance(entry, ClientEntry):
+        return make_part(config, seed, "", (), entry.person)
+    return make_part(config, seed, "", entry.roles)
+
+
+def verified_part(roster: Roster, config: Config, seed: Seed, entry: Entry) -> PublicPart:
+    """Return the party's public part. Raise ConfigError if `seed` does not give the keys in the roster."""
+    part = part_of_entry(config, seed, entry)
+    try:
+        own_entry(roster, part)
+    except RosterError as error:
+        raise ConfigError(
+            f"this seed phrase does not belong to {config.role} {config.name}: {error}", code="wrong-seed"
+        ) from None
+    return part
+
+
+def confirm_roster(prompts: Prompts, encoded_roster: bytes) -> None:
+    """Raise StateError unless the user confirms the fingerprint. A forged roster would choose the party's peers."""
+    if not prompts.confirm_roster(match_words("roster", encoded_roster)):
+        raise StateError("the fingerprint was not confirmed; nothing was written", code="not-confirmed")
+
+
+def now_ms() -> int:
+    """Return the wall clock, in milliseconds since the Unix epoch."""
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,136 @@
+"""Progress events of a recovery. Most tell the user what was restored and what remains to be done."""
+
+from __future__ import annotations
+
+from assent.events import Event, Level
+
+__all__ = [
+    "AnchorSuggested",
+    "ApproverRestored",
+    "ClientRestored",
+    "CompanionRestored",
+    "CoordinatorRestored",
+    "RestoredFromBackups",
+    "RestoredFromStore",
+    "StoreVerified",
+]
+
+
+class CoordinatorRestored(Event, frozen=True):
+    """A coordinator was restored with an empty database."""
+
+    name: str
+    endpoint: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return (
+            f"Restored coordinator {self.name}, which others reach at {self.endpoint}. Its database is empty.\n"
+            "Once it runs, the nodes send it the open requests, and clients retry theirs under the same ids."
+        )
+
+
+class ClientRestored(Event, frozen=True):
+    """A client was restored with these wallets."""
+
+    name: str
+    wallets: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        if not self.wallets:
+            return f"Restored client {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
+        return (
+            f"Restored client {self.name} with {', '.join(self.wallets)}. "
+            "Run `assent wallet take` to import the cluster's other wallets."
+        )
+
+
+class ApproverRestored(Event, frozen=True):
+    """An approver's device was restored."""
+
+    name: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"Restored approver {self.name}. The coordinators will send it the wallets and open requests."
+
+
+class CompanionRestored(Event, frozen=True):
+    """The coordinator or client that shares a node's seed phrase was restored along with it."""
+
+    role: str
+    name: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
+
+
+class RestoredFromBackups(Event, frozen=True):
+    """A node got its keys and shares back from wallet backups, but none of its other state."""
+
+    level = Level.WARNING
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return (
+            "Restored the node's keys and shares. A backup does not contain the following:\n"
+            "  - the policy: this node refuses everything until you run `assent policy set FILE`\n"
+            "  - past spending: every budget starts exhausted, and refills as its time window passes\n"
+            "  - used addresses: without --next-receive and --next-change, the node recognises the first 1,000; "
+            "`assent address --used N` extends that later\n"
+            "  - earlier requests, approvals and rejections: you will be asked again\n"
+            "  - freezes: if a wallet was frozen, run `assent freeze` before `assent policy set`\n"
+            "  - the record log: it starts again from zero, which the coordinator can see\n"
+            "  - the anchor: the old one does not match the new record log"
+        )
+
+
+class AnchorSuggested(Event, frozen=True):
+    """A restored node has no anchor, and this shell command would give it one on its own disk."""
+
+    command: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"To keep an anchor on this disk, as `assent join` does, run: {self.command}"
+
+
+class StoreVerified(Event, frozen=True):
+    """All records in a node's state store were read and verified."""
+
+    records: int
+    name: str
+    network: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"Verified {self.records} records of node {self.name} on {self.network}."
+
+
+class RestoredFromStore(Event, frozen=True):
+    """A node was restored from its state store."""
+
+    level = Level.WARNING
+    budgets_exhausted: bool
+    needs_peers: bool
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        notes = []
+        if self.budgets_exhausted:
+            notes.append(
+                "every budget starts exhausted, because this node is a wallet's only member and no peer can confirm "
+                "that the records are complete"
+            )
+        if self.needs_peers:
+            notes += [
+                "without an intact anchor, the node signs nothing until its peers confirm that no record is missing; "
+                "start them first, then this node",
+                "if records are missing or no peer is available, run `assent quarantine show`, then "
+                "`assent quarantine end`",
+            ]
+        notes.append("never run the old node again: two copies conflict at the state store and stop")
+        heading = "Restored keys, shares, policies, budgets, freezes and requests from the state store."
+        return "\n  - ".join([heading, *notes])

@@ -1,0 +1,108 @@
+"""Restore a node from its seed phrase and its wallets' backups. It gets the same shares, but loses its other state."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from assent._client.backup_swaps import records_of_swaps, swaps_of_file
+from assent._client.backups import birthdays, read_backup_file
+from assent._device.anchors import anchor_beside, anchor_command, anchored, new_anchor, report_anchor
+from assent._device.datadir import make_datadir, unused_datadir
+from assent._device.recover.common import (
+    Prompts,
+    Recovered,
+    RecoveryOptions,
+    check_network,
+    confirm_roster,
+    entry_named,
+    now_ms,
+    recovered_fields,
+    verified_part,
+)
+from assent._device.recover.companions import recover_companions
+from assent._device.recover.events import AnchorSuggested, RestoredFromBackups
+from assent.events import Progress
+from cluster.devices.taking import Read
+from cluster.errors import ConfigError
+from cluster.node.recovering import records_again
+from cluster.process.config import Config
+from cluster.records.journal import UsedRecord, note
+from cluster.records.log import Record
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import every_wallet
+
+__all__ = ["RecoveredNode", "recover_from_backups"]
+
+
+class RecoveredNode(Recovered, frozen=True):
+    """A node restored from backups. `beside` has the roles of the parties that were restored along with it."""
+
+    anchor: str
+    wallets: tuple[str, ...]
+    budgets: str
+    beside: tuple[str, ...]
+
+
+def recover_from_backups(
+    options: RecoveryOptions, backup_files: Sequence[Path], anchor: str, prompts: Prompts, progress: Progress
+) -> RecoveredNode:
+    """Write a new data directory for a node, from at least one backup. `anchor` is a path for a new anchor, or ""."""
+    backups = [read_backup_file(path) for path in backup_files]
+    roster = _common_roster(backups)
+    check_network(options.network, roster)
+    entry = entry_named(roster.nodes, "node", options.name)
+    datadir = unused_datadir(options.root, roster.network)
+    config = Config("node", entry.name, roster.network, anchor=new_anchor(anchor, "node", datadir))
+    seed = prompts.seed()
+    part = verified_part(roster, config, seed, entry)
+    confirm_roster(prompts, backups[0][0].roster)
+    records = records_again(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
+    records += _wallet_records(options, backup_files, backups, progress)
+    passphrase = prompts.new_passphrase()
+    companions = recover_companions(options, datadir, seed, roster, passphrase, backups, progress)
+    if (
+        companions and not config.anchor
+    ):  # only `assent start` creates companions, and it creates an anchor too
+        config = replace(config, anchor=anchor_beside(datadir))
+    with anchored(config, seed):
+        make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records)
+    seed.wipe()
+    _report_next_steps(config, datadir, progress)
+    return RecoveredNode(
+        *recovered_fields(config, datadir),
+        anchor=config.anchor,
+        wallets=tuple(wallet.charter.name for _, wallet in every_wallet(backups)),
+        budgets="exhausted",
+        beside=companions,
+    )
+
+
+def _common_roster(backups: Sequence[Read]) -> Roster:
+    first = backups[0][0]
+    if any(backup.roster != first.roster for backup, _ in backups):
+        raise ConfigError("these backups belong to different rosters", code="different-rosters")
+    return first.read_roster()
+
+
+def _wallet_records(
+    options: RecoveryOptions, backup_files: Sequence[Path], backups: Sequence[Read], progress: Progress
+) -> list[Record]:
+    """Return the records of each wallet's used addresses, creation time and swaps."""
+    at_ms, wallets = now_ms(), [wallet for _, wallet in backups]
+    used = UsedRecord(at_ms, options.next_receive, options.next_change)
+    records = [note(used, wallet.wallet_id) for _, wallet in every_wallet(backups)]
+    records += birthdays(backup_files, wallets, at_ms)
+    for path, wallet in zip(backup_files, wallets, strict=True):
+        records += records_of_swaps(swaps_of_file(progress, path), wallet, at_ms)
+    return records
+
+
+def _report_next_steps(config: Config, datadir: DataDir, progress: Progress) -> None:
+    progress(RestoredFromBackups())
+    report_anchor(config, datadir, progress)
+    if not config.anchor and (path := anchor_beside(datadir)):
+        progress(AnchorSuggested(anchor_command(path, datadir)))

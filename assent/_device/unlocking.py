@@ -1,0 +1,51 @@
+"""Unlock this terminal for a limited time, so that payments need no passphrase, and lock it again."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from assent.node import Node, Signer
+from cluster.admin.sessions import LONGEST_MS
+from cluster.errors import UsageError
+from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
+
+__all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
+
+
+class UnlockedTerminal(Struct, frozen=True):
+    """An unlocked terminal. `can_pay` is False on a device without a client, where it can only approve."""
+
+    duration_s: int
+    can_pay: bool
+
+
+def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Signer]) -> UnlockedTerminal:
+    """Register a random token with the node and store it for the terminal on stdin.
+
+    `owner_signer` is called only after the checks have passed, because it may ask for the passphrase.
+
+    Raises:
+        UsageError: stdin is not a terminal, or the duration exceeds one hour.
+    """
+    path = token_file(node.datadir)
+    if path is None:
+        raise UsageError(
+            "there is no terminal to unlock; in a script, use --passphrase-file", code="no-terminal"
+        )
+    if duration_s * 1000 > LONGEST_MS:
+        raise UsageError("--for must be at most one hour", code="duration-too-long")
+    token = os.urandom(TOKEN_BYTES)
+    node.unlock(token, duration_s * 1000, owner_signer())
+    keep_token(path, token)
+    return UnlockedTerminal(duration_s, can_pay=node.datadir.beside("client").config_file.exists())
+
+
+def lock_terminals(node: Node) -> None:
+    """Invalidate the tokens of all unlocked terminals, and delete this terminal's token file."""
+    node.lock()
+    path = token_file(node.datadir)
+    if path is not None:
+        path.unlink(missing_ok=True)
