@@ -163,7 +163,7 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
         (["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"], 2, "absolute file path"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/absent/c.anchor"], 3, "/absent: no such"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null/c.anchor"], 3, "not a directory"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null"], 3, "of its own"),
+        (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null"], 3, "its own anchor file"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/tmp/no-such.anchor"], 3, "chmod go-w"),
         (["init", "--role", "node", "--name", "c", "--anchor", "/proc/c.anchor", *PASS], 3, "/proc"),
         (["frobnicate"], 2, "frobnicate"),
@@ -301,7 +301,11 @@ def test_mainnet_waits_for_the_config(home: Path, capsys: pytest.CaptureFixture[
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("version: 1", "version: 2", "config.yaml:2: version: this program reads version 1"),
+        (
+            "version: 1",
+            "version: 2",
+            "config.yaml:2: version: unsupported version; this program reads version 1",
+        ),
         ("role: node", "role: king", "role"),
         ("name: home", "name: HOME", "name"),
         ("network: regtest", "network: signet", "regtest"),

@@ -296,7 +296,7 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
         (["recover", "--backup", "b"], 2, "--name"),
         (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "absolute file path"),
         (["recover", "--role", "coordinator", "--name", "x", "--from-store", "s"], 2, "no state store"),
-        (["recover", "--from-store", "http://store.example/vss"], 2, "write https"),
+        (["recover", "--from-store", "http://store.example/vss"], 2, "use https://"),
         (["recover", "--from-store", "s", "--store-id", "a/b"], 2, "--store-id"),
         (["recover", "--from-store", "s", "--store-token-file", "t"], 2, "for a server"),
         (["recover", "--from-store", "absent", "--words-file", "words"], 7, "mounted"),
@@ -305,7 +305,7 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
             7,
             "connection refused",
         ),
-        (["recover", "--from-store", "store", "--words-file", "pass"], 2, "24 are needed"),
+        (["recover", "--from-store", "store", "--words-file", "pass"], 2, "needs 24 words"),
     ],
 )
 def test_bad_input_is_one_line_and_leaves_nothing(
