@@ -1,4 +1,4 @@
-"""A signed payment goes to the network; that needs no key."""
+"""Broadcast signed payments. This needs no key."""
 
 from __future__ import annotations
 
@@ -11,88 +11,105 @@ from cluster.errors import ChainError
 from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, PendingPayment, State
 from cluster.walletdb.states import OnChain
 
-__all__ = ["send", "send_signed"]
+__all__ = ["broadcast", "broadcast_leftovers"]
 
 
-def send_signed(found: SyncedWallet) -> None:
-    """Send what an interrupted command left signed within the day; an older one may have been paid otherwise."""
-    for begun in found.payments.unfinished():
-        is_recent = begun.made_s > time.time() - ASKED_FOR_S
-        if is_recent and found.source is not None and found.book.state(begun.txid) is OnChain.WAITING:
+def broadcast_leftovers(wallet: SyncedWallet) -> None:
+    """Broadcast the payments that an interrupted command signed in the last day.
+
+    Older ones are left alone, because the payee may have been paid another way since.
+    """
+    for pending in wallet.payments.unfinished():
+        is_recent = pending.made_s > time.time() - ASKED_FOR_S
+        if is_recent and wallet.source is not None and wallet.book.state(pending.txid) is OnChain.WAITING:
             try:
-                send(found, begun)
+                broadcast(wallet, pending)
             except ChainError as error:
-                found.progress(BroadcastFailed(begun.txid[::-1].hex(), str(error)))
+                wallet.progress(BroadcastFailed(pending.txid[::-1].hex(), str(error)))
 
 
-def send(found: SyncedWallet, begun: PendingPayment) -> None:
-    """Broadcast a payment, also one that was broadcast before: nodes forget. ChainError without evidence."""
-    payments = found.payments
-    begun = payments.of(begun.txid) or begun  # as it stands now that it is signed
-    had_evidence = begun.state not in {State.ASKED, State.SIGNED}
+def broadcast(wallet: SyncedWallet, pending: PendingPayment) -> None:
+    """Broadcast a signed payment, even if it was broadcast before, since mempools drop transactions.
+
+    Raises:
+        ChainError: there is no evidence that the network has the transaction.
+    """
+    payments = wallet.payments
+    pending = payments.of(pending.txid) or pending  # reload it, since signing changed its state
+    had_evidence = pending.state not in {State.ASKED, State.SIGNED}
     try:
-        _hand_over(found, begun, had_evidence)
+        _submit(wallet, pending, had_evidence)
     except (ChainFault, ChainError) as fault:
-        found.follow()
-        if found.book.state(begun.txid) is not OnChain.WAITING:
+        wallet.sync()
+        if wallet.book.state(pending.txid) is not OnChain.WAITING:
             return
         if not had_evidence:
-            raise _unsent(found, begun, fault) from None
+            raise _failed_broadcast(wallet, pending, fault) from None
         if isinstance(fault, NotTaken | NoEvidence):  # the earlier evidence no longer holds
-            raise _in_doubt(begun, "was sent before, but may no longer be on the network", fault) from None
-        found.progress(RebroadcastFailed(str(fault)))
+            raise _uncertain(
+                pending, "was sent earlier, but may no longer be on the network", fault
+            ) from None
+        wallet.progress(RebroadcastFailed(str(fault)))
         return
     if had_evidence:
         return
-    payments.move(begun.number, State.SENT)
-    replaced = payments.of(begun.replaces) if begun.replaces else None
+    payments.move(pending.number, State.SENT)
+    replaced = payments.of(pending.replaces) if pending.replaces else None
     if replaced is not None:
         payments.move(replaced.number, State.REPLACED)
-    found.progress(Broadcast(begun.txid[::-1].hex()))
+    wallet.progress(Broadcast(pending.txid[::-1].hex()))
 
 
-def _is_new(begun: PendingPayment) -> bool:
-    return begun.state is State.ASKED or (begun.state, begun.why) == (State.SIGNED, NEVER_SENT)
+def _is_first_attempt(pending: PendingPayment) -> bool:
+    return pending.state is State.ASKED or (pending.state, pending.why) == (State.SIGNED, NEVER_SENT)
 
 
-def _hand_over(found: SyncedWallet, begun: PendingPayment, had_evidence: bool) -> None:
-    raw, source = found.book.raw(begun.txid), found.online()
-    assert raw is not None  # it was written down when it was signed
+def _submit(wallet: SyncedWallet, pending: PendingPayment, had_evidence: bool) -> None:
+    raw, source = wallet.book.raw(pending.txid), wallet.online()
+    assert raw is not None  # stored when it was signed
     if not had_evidence:
-        _check_invoices(found, raw)
-    if _is_new(
-        begun
-    ):  # stored first: from here on it may be on the network, whatever becomes of this command
-        found.payments.move(begun.number, State.SIGNED)
+        _check_invoices(wallet, raw)
+    if _is_first_attempt(pending):
+        # Store first: from here on the transaction may be on the network, even if this process dies.
+        wallet.payments.move(pending.number, State.SIGNED)
     try:
         source.send(raw)
     except ChainFault as fault:
-        if _is_new(begun) and not isinstance(fault, NotTaken | NoEvidence):  # no backend got it
-            found.payments.move(begun.number, State.SIGNED, NEVER_SENT)
+        if _is_first_attempt(pending) and not isinstance(
+            fault, NotTaken | NoEvidence
+        ):  # no backend received it
+            wallet.payments.move(pending.number, State.SIGNED, NEVER_SENT)
         raise
 
 
-def _check_invoices(found: SyncedWallet, raw: bytes) -> None:
-    """NotTaken for a lockup that comes too late: its coins would only wait for their refund."""
-    locked = [one for script, _ in Seen.read(raw).pays for one in found.swaps.at(script)]
-    if any(one.swap.invoice.expires_s <= time.time() for one in locked):
-        raise NotTaken("its invoice has expired since it was signed, so it is not sent")
+def _check_invoices(wallet: SyncedWallet, raw: bytes) -> None:
+    """Raise NotTaken if the transaction funds a swap of an expired invoice, which would lock coins until the refund."""
+    funded = [offer for script, _ in Seen.read(raw).pays for offer in wallet.swaps.at(script)]
+    if any(offer.swap.invoice.expires_s <= time.time() for offer in funded):
+        raise NotTaken("its invoice has expired since it was signed, so it was not broadcast")
 
 
-def _unsent(found: SyncedWallet, begun: PendingPayment, fault: Exception) -> ChainError:
-    """Explain a failed broadcast. Only a rejection at the first try ends the payment; its next try shares a coin."""
-    if isinstance(fault, NoEvidence) or not _is_new(begun):
-        return _in_doubt(begun, "is signed, but may not have reached the network", fault)
+def _failed_broadcast(wallet: SyncedWallet, pending: PendingPayment, fault: Exception) -> ChainError:
+    """Return the error for a failed broadcast, and fail the payment if its first attempt was rejected.
+
+    That is safe even if the backend lied, because the next attempt shares an input with this one.
+    """
+    if isinstance(fault, NoEvidence) or not _is_first_attempt(pending):
+        return _uncertain(pending, "is signed, but may not have reached the network", fault)
     if not isinstance(fault, NotTaken):
-        return ChainError(f"signed, and not sent: {fault}; the same command sends it")
-    found.book.drop(begun.txid)
-    found.payments.move(begun.number, State.FAILED, str(fault))
-    stands = "what it was to replace stands" if begun.replaces else "nothing was paid"
-    return ChainError(f"{fault}; {stands}")
+        return ChainError(
+            f"the payment is signed, but sending it failed: {fault}; run the same command again to retry",
+            code="not-broadcast",
+        )
+    wallet.book.drop(pending.txid)
+    wallet.payments.move(pending.number, State.FAILED, str(fault))
+    outcome = "the original payment is unchanged" if pending.replaces else "nothing was paid"
+    return ChainError(f"{fault}; {outcome}", code="transaction-rejected")
 
 
-def _in_doubt(begun: PendingPayment, status: str, fault: Exception) -> ChainError:
+def _uncertain(pending: PendingPayment, status: str, fault: Exception) -> ChainError:
     return ChainError(
-        f"{begun.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
-        "repeat the command, raise the fee with `assent bump --fee RATE`, or take it back with `assent cancel`"
+        f"{pending.txid[::-1].hex()} {status}: {fault}. It can still be mined, so do not pay another way: "
+        "run the same command again, raise the fee with `assent bump`, or cancel it with `assent cancel`",
+        code="broadcast-uncertain",
     )

@@ -1,91 +1,99 @@
-"""Which coins a payment is made of: those that can be spent now, and one that an earlier try of it would spend too."""
+"""Select the UTXOs of a payment, so that it conflicts with every earlier attempt that could still confirm."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 
 from assent._client.state import SyncedWallet
-from assent._client.values import coin_of
 from cluster.errors import ChainError, UsageError
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint, Payment
 from taproot.choose import Draft, NotEnough, Terms, pay, send_all, spend_with
 from taproot.leaves import AFTER_IS_TIME, OLDER_IS_TIME, Leaf
 
-__all__ = ["drafted", "enough"]
+__all__ = ["draft_payment", "explaining_shortfall"]
 
-_UNIT_S = 512
-"""What a relative lock by time counts in (BIP 68)."""
+_LOCK_UNIT_S = 512
+"""The unit of a time-based relative lock (BIP 68)."""
 
 
-def drafted(
-    found: SyncedWallet, terms: Terms, paid: Sequence[Payment], named: str, meant: str, *, everything: bool
+def draft_payment(
+    wallet: SyncedWallet,
+    terms: Terms,
+    outputs: Sequence[Payment],
+    payment_key: str,
+    *,
+    coins: Collection[OutPoint] = (),
+    everything: bool = False,
 ) -> Draft:
-    """The transaction that is asked for.
+    """Build the unsigned transaction of a payment. Nothing is stored.
 
     Args:
-        named: the coins that somebody typed; all of them are spent.
-        meant: the intention. Where an earlier try of it may yet be mined, both spend one coin: only one can be.
-            Empty for a payment that is made once more.
+        payment_key: identifies earlier attempts at this payment. The draft shares an input with each attempt that
+            could still confirm, so only one of them can. Pass "" to pay a second time on purpose.
+        coins: spend exactly these UTXOs. By default they are selected.
+        everything: send all funds to the first output, whose amount is ignored.
     """
-    free = {one.outpoint: one for one in _ready(found, terms.leaf)}
-    must = _named(named, free)
-    free = {point: free[point] for point in must} or free
-    for shared in found.payments.shared(meant, free) if meant else ():
-        if not shared:
-            raise ChainError(
-                "an earlier try of this payment may still be mined, and no coin that can be spent now rules that out; "
-                "try after the next block (--again pays in any case)"
-            )
-        if not shared & must:
-            must.add(max(shared, key=lambda point: free[point].amount_sats))
-    first = [free.pop(point) for point in sorted(must)]
-    with enough(found, [*first, *free.values()]):
-        if everything:
-            return send_all(terms, [*first, *terms.worth([*free.values()])], paid[0].script)
-        return (
-            spend_with(terms, first, [*free.values()], paid) if first else pay(terms, [*free.values()], paid)
+    available = {coin.outpoint: coin for coin in _unlocked_coins(wallet, terms.leaf)}
+    required = set(coins)
+    if missing := required - available.keys():
+        raise UsageError(
+            f"coin {min(missing)} cannot be spent now; see `assent coins`", code="coin-unavailable"
         )
-
-
-def _named(text: str, free: dict[OutPoint, Coin]) -> set[OutPoint]:
-    wanted = {coin_of(one.strip(), "--coins") for one in text.split(",") if one.strip()}
-    if missing := wanted - free.keys():
-        raise UsageError(f"--coins: {min(missing)} cannot be spent now")
-    return wanted
+    available = {outpoint: available[outpoint] for outpoint in required} or available
+    for conflicting in wallet.payments.shared(payment_key, available) if payment_key else ():
+        if not conflicting:
+            raise ChainError(
+                "an earlier attempt at this payment may still confirm, and no spendable coin can prevent that; "
+                "try again after the next block",
+                code="earlier-attempt-pending",
+            )
+        if not conflicting & required:
+            required.add(max(conflicting, key=lambda outpoint: available[outpoint].amount_sats))
+    inputs = [available.pop(outpoint) for outpoint in sorted(required)]
+    spare = list(available.values())
+    with explaining_shortfall(wallet, [*inputs, *spare]):
+        if everything:
+            return send_all(terms, [*inputs, *terms.worth(spare)], outputs[0].script)
+        return spend_with(terms, inputs, spare, outputs) if inputs else pay(terms, spare, outputs)
 
 
 @contextmanager
-def enough(found: SyncedWallet, coins: Sequence[Coin]) -> Iterator[None]:
-    """Say in words what is missing where these do not pay."""
+def explaining_shortfall(wallet: SyncedWallet, coins: Sequence[Coin]) -> Iterator[None]:
+    """Turn NotEnough into a ChainError that gives the value of `coins` and the missing amount."""
     try:
         yield
-    except NotEnough as short:
-        ready, waits = sum(one.amount_sats for one in coins), found.book.totals()[1]
-        more = f"; {sats(waits)} more waits for the chain" if waits else ""
+    except NotEnough as shortfall:
+        spendable_sats, pending_sats = sum(coin.amount_sats for coin in coins), wallet.book.totals()[1]
+        text = f"insufficient funds: {sats(spendable_sats)} spendable, {sats(shortfall.missing_sats)} more needed"
+        if pending_sats:
+            text += f"; another {sats(pending_sats)} is waiting for confirmations"
         if len(coins) > MAX_INPUTS:
-            more += (
-                f"; one payment takes {MAX_INPUTS} coins at most, and `assent consolidate` joins small ones"
-            )
-        raise ChainError(
-            f"{sats(short.missing_sats)} are missing: {sats(ready)} can be spent now{more}"
-        ) from None
+            text += f"; a payment can spend at most {MAX_INPUTS} coins, so merge small ones with `assent consolidate`"
+        raise ChainError(text, code="insufficient-funds") from None
 
 
-def _ready(found: SyncedWallet, leaf: Leaf | None) -> list[Coin]:
-    """The free coins; by a recovery leaf those that it lets go already. ChainError when it lets none go."""
-    free = found.free()
-    if leaf is None or not free:
-        return [one.coin for one in free]
-    source, tip = found.online(), found.book.height
-    wait, now_s = leaf.older & ~OLDER_IS_TIME, source.time_at(tip)
-    if leaf.after > (tip if leaf.after < AFTER_IS_TIME else now_s):
-        free = []
+def _unlocked_coins(wallet: SyncedWallet, leaf: Leaf | None) -> list[Coin]:
+    """Return the spendable coins for which the timelock of `leaf` has expired. Raise ChainError if it locks all."""
+    coins = wallet.spendable()
+    if leaf is None or not coins:
+        return [held.coin for held in coins]
+    source, height = wallet.online(), wallet.book.height
+    delay, now_s = leaf.older & ~OLDER_IS_TIME, source.time_at(height)
+    if leaf.after > (height if leaf.after < AFTER_IS_TIME else now_s):
+        coins = []
     elif leaf.older & OLDER_IS_TIME:
-        free = [one for one in free if one.height and source.time_at(one.height) + wait * _UNIT_S <= now_s]
+        coins = [
+            held
+            for held in coins
+            if held.height and source.time_at(held.height) + delay * _LOCK_UNIT_S <= now_s
+        ]
     else:
-        free = [one for one in free if one.confirmations >= wait]
-    if not free:
-        raise ChainError(f"the leaf {leaf.name} is still locked for every coin that can be spent")
-    return [one.coin for one in free]
+        coins = [held for held in coins if held.confirmations >= delay]
+    if not coins:
+        raise ChainError(
+            f"recovery leaf {leaf.name} is still locked for every spendable coin; wait until its timelock expires",
+            code="leaf-locked",
+        )
+    return [held.coin for held in coins]

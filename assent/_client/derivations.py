@@ -1,4 +1,4 @@
-"""Where the coins of a PSBT are derived: written into it, so that no node has to look for them."""
+"""Add derivation paths to a PSBT, so that the nodes need not search for them."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ __all__ = ["placed"]
 
 
 def placed(progress: Progress, wallet: Wallet, psbt: bytes) -> bytes:
-    """The PSBT with the place of each of the wallet's coins; its reader says what is wrong with it."""
-    known = {"next_receive": wallet.next_receive, "next_change": wallet.next_change}
+    """Return the PSBT with the derivation path of each coin of the wallet. An invalid PSBT is returned unchanged."""
+    next_indexes = {"next_receive": wallet.next_receive, "next_change": wallet.next_change}
     with suppress(PsbtRefused):
-        psbt, missing = name_places(psbt, wallet.public, **known)
+        psbt, missing = name_places(psbt, wallet.public, **next_indexes)
         if missing:
             progress(SearchingAddresses(FURTHER))
-            psbt, _ = name_places(psbt, wallet.public, **known, further=FURTHER)
+            psbt, _ = name_places(psbt, wallet.public, **next_indexes, further=FURTHER)
     return psbt

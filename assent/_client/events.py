@@ -4,24 +4,12 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent.events import Event, Level
+from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
-from policy.profile.spend_words import Earlier, describe
-from policy.profile.wording import rate, remaining
+from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines
+from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
-
-__all__ = [
-    "BackendLost",
-    "BackendWarning",
-    "Broadcast",
-    "BroadcastFailed",
-    "FeeRateChosen",
-    "RebroadcastFailed",
-    "SearchingAddresses",
-    "SpendPrepared",
-    "SyncAdvanced",
-]
 
 
 class SyncAdvanced(Event, frozen=True):
@@ -54,7 +42,7 @@ class BackendWarning(Event, frozen=True):
 
 
 class BackendLost(Event, frozen=True):
-    """The connection to the chain backend broke while a payment was waiting for confirmation."""
+    """The connection to the chain backend broke during a wait. It is retried."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
@@ -96,6 +84,84 @@ class SpendPrepared(Event, frozen=True):
     def describe(self) -> str:
         """Return the outputs, the fee and anything unusual, one on each line."""
         return "\n".join(f"  {line}" for line in describe(self.spend, self.replaces))
+
+
+class PaymentPrepared(Event, frozen=True):
+    """A payment that this wallet built is about to be signed or resumed."""
+
+    spend: Spend
+
+    def describe(self) -> str:
+        """Return the payees, the amounts and the fee."""
+        spend = self.spend
+        lines = [
+            refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None
+        ]
+        for output in spend.outputs_to_others:
+            lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
+            lines += swap_lines(output.amount_sats, output.swap, output.unproven)
+        lines = lines or [f"move {sats(spend.change_sats)} within this wallet"]
+        lines.append(f"fee: {fee_words(spend)}")
+        if spend.leaf is not None:
+            lines.append(
+                f"signed by the recovery leaf {spend.leaf.name} ({spend.leaf.needed} of {spend.leaf.keys} keys)"
+            )
+        return "\n".join(lines)
+
+
+class PaymentTotals(Event, frozen=True):
+    """The change of a payment, and the total that leaves the wallet including the fee."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    change_sats: int
+    total_sats: int
+    network: str
+
+    def describe(self) -> str:
+        """Return both amounts and the network."""
+        return f"  change: {sats(self.change_sats)}\n  total with the fee: {sats(self.total_sats)} ({self.network})"
+
+
+class PaymentUnusual(Event, frozen=True):
+    """A payment has an unusual fee or a timelock."""
+
+    level: ClassVar[Level] = Level.WARNING
+    unusual: Unusual
+
+    def describe(self) -> str:
+        """Return a line for each warning."""
+        return "\n".join(self.unusual.lines())
+
+
+def report_payment(progress: Progress, spend: Spend) -> None:
+    """Report a payment's payees and fee, its totals as a detail, and anything unusual as a warning."""
+    progress(PaymentPrepared(spend))
+    progress(PaymentTotals(spend.change_sats, spend.sent_sats + spend.fee_sats, spend.network.value))
+    if (unusual := Unusual.of(spend)).lines():
+        progress(PaymentUnusual(unusual))
+
+
+class PaymentResumed(Event, frozen=True):
+    """A payment with the same outputs is still open, so no new one is made."""
+
+    txid: str
+    is_broadcast: bool
+
+    def describe(self) -> str:
+        """Return a notice, and how to pay twice on purpose."""
+        if self.is_broadcast:
+            return f"this payment was already sent as {self.txid}; `assent pay --again` pays a second time"
+        return "resuming the same payment"
+
+
+class ConfirmationAwaited(Event, frozen=True):
+    """The payment is on the network, and only a miner has to act now."""
+
+    def describe(self) -> str:
+        """Return what the user can do meanwhile."""
+        return (
+            "waiting for a miner to confirm it; it is safe to stop waiting, and `assent bump` raises the fee"
+        )
 
 
 class Broadcast(Event, frozen=True):

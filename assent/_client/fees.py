@@ -1,86 +1,100 @@
-"""On which terms a payment is made: its fee rate, where its change goes, and the least amount."""
+"""Choose the fee rate and change address of a payment, and check the dust limit."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from assent._client.events import FeeRateChosen
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from policy.profile.spend_words import HIGH_RATE
-from policy.profile.units import RATE, NotAQuantity
-from policy.profile.wording import rate as rate_words
-from policy.profile.wording import sats
+from policy.profile.wording import rate, sats
 from taproot import CHANGE, Payment, WalletPath, least_sats
 from taproot.choose import Terms
 
-__all__ = ["check_dust", "parse_rate", "rate_of", "terms_of"]
+__all__ = ["Fee", "check_dust", "choose_rate", "terms_of"]
 
-_LEAST_RATE = 1_000
-"""Sat/kvB: what every node relays, and ready policies demand."""
+_MIN_RATE_KVB = 1_000
+"""The fee rate that every Bitcoin node relays, and that the built-in policies require."""
 
-_HURRY = ((2, 150), (12, 100))
-"""Up to so many blocks of patience, the newest blocks' rate in percent; for more patience 75."""
+_PERCENT_BY_TARGET = ((2, 150), (12, 100))
+"""Pairs of a confirmation target in blocks and the percentage of the recent fee rate to pay for it."""
+
+_SLOW_PERCENT = 75
 
 
-def check_dust(paid: Sequence[Payment]) -> None:
-    """Nodes pass on no smaller output, and some do not even say so."""
-    for one in paid:
-        if one.amount_sats < least_sats(one.script):
+@dataclass(frozen=True, slots=True)
+class Fee:
+    """The requested fee: an explicit rate in sat/kvB, or else a confirmation target in blocks."""
+
+    rate_kvb: int | None = None
+    within: int = 6
+
+
+def check_dust(outputs: Sequence[Payment]) -> None:
+    """Raise UsageError for an output below the dust limit. Bitcoin nodes drop those, some without a reply."""
+    for output in outputs:
+        if output.amount_sats < (limit := least_sats(output.script)):
             raise UsageError(
-                f"{sats(one.amount_sats)} is too little: the network takes {least_sats(one.script)}sat or more"
+                f"{sats(output.amount_sats)} is below the dust limit; pay {sats(limit)} or more",
+                code="dust-output",
             )
 
 
-def terms_of(found: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
-    """At this rate, with change to the next address; ChainError without a line: the coins may be gone.
+def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
+    """Return the parameters for building a transaction, with change to the next unused address.
 
-    For an `offline` device it is locked until the newest block: that device counts blocks by lock times.
+    With `offline`, the lock time is the current height, because an air-gapped signer learns the height from it.
+
+    Raises:
+        ChainError: the backend is unreachable, so the stored coins may already be spent.
+        UsageError: the wallet has no recovery leaf named `leaf`.
     """
-    found.online()
-    public = found.known.wallet.public
+    wallet.online()
+    public = wallet.known.wallet.public
     try:
-        named = public.recovery(leaf) if leaf else None
+        recovery = public.recovery(leaf) if leaf else None
     except KeyError:
-        names = ", ".join(one.name for one in public.recovery_leaves) or "none"
-        raise UsageError(f"--leaf {leaf}: the wallet's recovery leaves: {names}") from None
-    locktime = found.tip.height if offline and found.tip is not None else 0
-    return Terms(public, rate_kvb, WalletPath(CHANGE, found.next_change()), named, locktime)
-
-
-def parse_rate(fee: str) -> int:
-    """Parse the value of --fee into sat/kvB; UsageError."""
-    try:
-        return RATE.parse(fee)
-    except NotAQuantity as wrong:
-        raise UsageError(f"--fee {fee[:40]}: {wrong}; write it such as 3sat/vB") from None
-
-
-def rate_of(found: SyncedWallet, fee: str, within: int) -> int:
-    """Return the fee rate (sat/kvB) that was given, or one from the newest blocks; never one that peers would drop."""
-    least = found.least_rate_kvb()
-    if fee:
-        rate = parse_rate(fee)
-        if rate < least:
-            raise _too_low(found, least)
-        return rate
-    percent = next((percent for blocks, percent in _HURRY if within <= blocks), 75)
-    usual_kvb = round(found.rate() * 1000)
-    rate = max(_LEAST_RATE, usual_kvb * percent // 100)
-    if least > max(rate, usual_kvb):  # far above what blocks pay: only a person may decide to believe that
-        raise _too_low(found, least)
-    is_minimum = least > rate
-    rate = max(rate, least)
-    if rate > HIGH_RATE:
+        names = ", ".join(known.name for known in public.recovery_leaves) or "none"
         raise UsageError(
-            f"the newest blocks took {rate_words(rate)}: if you want to pay that, say so with --fee"
+            f"no recovery leaf {leaf} in this wallet (leaves: {names})", code="unknown-leaf"
+        ) from None
+    locktime = wallet.tip.height if offline and wallet.tip is not None else 0
+    return Terms(public, rate_kvb, WalletPath(CHANGE, wallet.next_change()), recovery, locktime)
+
+
+def choose_rate(wallet: SyncedWallet, fee: Fee) -> int:
+    """Return the explicit fee rate, or an estimate from recent blocks, in sat/kvB.
+
+    Raises:
+        ChainError: the backend would drop a transaction at that rate.
+        UsageError: the estimate is so high that the user must set the rate explicitly.
+    """
+    floor_kvb = wallet.least_rate_kvb()
+    if fee.rate_kvb is not None:
+        if fee.rate_kvb < floor_kvb:
+            raise _below_relay_minimum(wallet, floor_kvb)
+        return fee.rate_kvb
+    percent = next((share for blocks, share in _PERCENT_BY_TARGET if fee.within <= blocks), _SLOW_PERCENT)
+    recent_kvb = round(wallet.rate() * 1000)
+    estimate_kvb = max(_MIN_RATE_KVB, recent_kvb * percent // 100)
+    # A backend can claim any minimum, so only the user may accept one above what recent blocks paid.
+    if floor_kvb > max(estimate_kvb, recent_kvb):
+        raise _below_relay_minimum(wallet, floor_kvb)
+    rate_kvb = max(estimate_kvb, floor_kvb)
+    if rate_kvb > HIGH_RATE:
+        raise UsageError(
+            f"the estimated fee rate of {rate(rate_kvb)} is above {rate(HIGH_RATE)}; wait, or set the rate yourself",
+            code="fee-estimate-too-high",
         )
-    found.progress(FeeRateChosen(rate, is_minimum))
-    return rate
+    wallet.progress(FeeRateChosen(rate_kvb, is_minimum=floor_kvb > estimate_kvb))
+    return rate_kvb
 
 
-def _too_low(found: SyncedWallet, least_kvb: int) -> ChainError:
+def _below_relay_minimum(wallet: SyncedWallet, floor_kvb: int) -> ChainError:
     return ChainError(
-        f"{found.online().where} would drop a transaction below {rate_words(least_kvb)}, so nothing was signed; "
-        f"give --fee {rate_words(least_kvb)} or more, or choose another backend with `assent chain use`"
+        f"{wallet.online().where} would drop a transaction below {rate(floor_kvb)}, so nothing was signed; "
+        f"choose another backend with `assent chain use`, or pay {rate(floor_kvb)} or more",
+        code="fee-below-relay-minimum",
     )

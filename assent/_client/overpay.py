@@ -14,26 +14,26 @@ from taproot import CHANGE, Spend
 __all__ = ["refuse_overpayment"]
 
 
-def refuse_overpayment(found: SyncedWallet, begun: PendingPayment, spend: Spend) -> None:
-    """Drop a bump or cancel that overpays, and raise Refused.
+def refuse_overpayment(wallet: SyncedWallet, pending: PendingPayment, spend: Spend) -> None:
+    """Mark a fee bump or cancellation as failed and raise Refused if it pays anybody more than the original.
 
-    It compares the transactions, not their intentions, and covers drafts that an earlier release stored.
+    This compares the transactions, not their payment keys, so it also covers drafts that an earlier release stored.
     """
-    raw = found.book.raw(begun.replaces) if begun.replaces else None
-    if not raw:
+    original = wallet.book.raw(pending.replaces) if pending.replaces else None
+    if not original:
         return
-    left: Counter[bytes] = Counter()
-    for script, amount_sats in Seen.read(raw).pays:
-        left[script] += amount_sats
+    allowed: Counter[bytes] = Counter()
+    for script, amount_sats in Seen.read(original).pays:
+        allowed[script] += amount_sats
     for output in spend.outputs:
         if output.path is not None and output.path.branch == CHANGE:
             continue
-        if output.amount_sats > left[output.script_pubkey]:
-            why = (
+        if output.amount_sats > allowed[output.script_pubkey]:
+            reason = (
                 f"the replacement would pay {sats(output.amount_sats)} to {place(output)}, more than the "
-                f"{sats(left[output.script_pubkey])} of the payment that it replaces, so it was dropped; "
+                f"{sats(allowed[output.script_pubkey])} of the payment that it replaces, so it was dropped; "
                 "run the command again for a new draft"
             )
-            found.payments.move(begun.number, State.FAILED, why)
-            raise Refused(why)
-        left[output.script_pubkey] -= output.amount_sats
+            wallet.payments.move(pending.number, State.FAILED, reason)
+            raise Refused(reason, code="replacement-overpays")
+        allowed[output.script_pubkey] -= output.amount_sats

@@ -1,8 +1,9 @@
-"""Whom a person means: an address, a bitcoin: URI, a name; typed, or in a CSV file."""
+"""Parse payees and amounts, from a list of arguments or from a CSV file."""
 
 from __future__ import annotations
 
 import csv
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -15,77 +16,109 @@ from policy.profile.wording import shown
 from taproot import Network, Payment, address_to_script
 from taproot.uri import asked_sats
 
-__all__ = ["payees_in", "payees_of"]
+__all__ = ["parse_payees", "read_batch"]
 
 _MAX_BYTES = 16 * 1024 * 1024
+_NUMBER = re.compile(r"[0-9][0-9_,.' ]*")
+_UNIT = re.compile(r"btc|sats?|satoshis?", re.IGNORECASE)
 
 
-def payees_of(words: Sequence[str], network: Network, labels: Labels, *, amounts: bool) -> list[Payment]:
-    """WHO AMOUNT, again and again; a URI may say the amount itself. Without `amounts` each word is a payee."""
-    found, left = [], list(words)
-    while left:
-        who = left.pop(0)
-        script = _script(who, network, labels)
-        asked = asked_sats(who)
+def parse_payees(
+    arguments: Sequence[str], network: Network, labels: Labels, *, amounts: bool = True
+) -> list[Payment]:
+    """Parse `PAYEE AMOUNT` pairs. A payee is an address, a `bitcoin:` URI or the label of an address.
+
+    An amount is one argument (`0.005btc`) or two (`0.005 BTC`), and may be left out after a URI that has its own.
+    Without `amounts`, every argument is a payee and each amount is 0.
+    """
+    outputs, rest = [], list(arguments)
+    while rest:
+        payee = rest.pop(0)
+        script, uri_sats = _script(payee, network, labels), asked_sats(payee)
         if not amounts:
-            found.append(Payment(script, 0))
-        elif left and _is_amount(left[0]):
-            found.append(Payment(script, amount_sats(left.pop(0), who[:80])))
-        elif asked is not None:
-            found.append(Payment(script, asked))
-        else:
-            amount_sats(left[0] if left else "", f"the amount for {shown(who, 80)}")
-    return found
-
-
-def _is_amount(text: str) -> bool:
-    try:
-        SATS.parse(text)
-    except NotAQuantity:
-        return False
-    return True
-
-
-def _script(who: str, network: Network, labels: Labels) -> bytes:
-    try:
-        return address_to_script(who, network)
-    except ValueError as wrong:  # only now: a label may be written as somebody's address
-        named = labels.addresses_named(who)
-        if len(named) == 1:
-            return script_of(named[0], network.value, f"the address named {shown(who, 100)}")
-        if named:
+            outputs.append(Payment(script, 0))
+            continue
+        length = _amount_length(rest)
+        if not length and uri_sats is not None:
+            outputs.append(Payment(script, uri_sats))
+            continue
+        if not rest:
             raise UsageError(
-                f"{shown(who, 100)}: {len(named)} addresses have this name; give the address"
+                f"no amount for {shown(payee, 80)}; add one such as 0.005 BTC or 5,000 sat",
+                code="invalid-amount",
+            )
+        length = length or 1  # an invalid amount: let its parser say why
+        outputs.append(
+            Payment(script, amount_sats(" ".join(rest[:length]), f"the amount for {shown(payee, 80)}"))
+        )
+        del rest[:length]
+    return outputs
+
+
+def _amount_length(arguments: Sequence[str]) -> int:
+    """Return how many of the leading arguments form an amount: 0, 1 or 2.
+
+    A bare number is never an amount, so the `btc` after one is its unit even if a payee has that label.
+    """
+    if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and _UNIT.fullmatch(arguments[1]):
+        return 2
+    try:
+        SATS.parse(arguments[0] if arguments else "")
+    except NotAQuantity:
+        return 0
+    return 1
+
+
+def _script(payee: str, network: Network, labels: Labels) -> bytes:
+    try:
+        return address_to_script(payee, network)
+    except ValueError as error:
+        # Labels come second, or an imported label that looks like an address could redirect a payment.
+        addresses, name = labels.addresses_named(payee), shown(payee, 100)
+        if len(addresses) == 1:
+            return script_of(addresses[0], network.value, f"the address labelled {name}")
+        if addresses:
+            raise UsageError(
+                f"{len(addresses)} addresses have the label {name}; pay to the address instead",
+                code="ambiguous-payee",
             ) from None
         raise UsageError(
-            f"{shown(who, 100)}: {wrong}; a name is known after `assent label ADDRESS NAME`"
+            f"{name}: {error}; to pay by name, first run `assent label ADDRESS NAME`", code="unknown-payee"
         ) from None
 
 
-def payees_in(path: Path, network: Network) -> Iterator[Payment]:
-    """A CSV file with a header that has `address` and `amount`; other columns are for people."""
-    text = read_brought(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
-    try:
-        dialect: type[csv.Dialect] = csv.Sniffer().sniff(text[:4096], delimiters=",;\t")
-    except csv.Error:
-        dialect = csv.excel
-    # Strict: a quote that is never closed would hide all further lines.
-    rows = csv.reader(text.splitlines(), dialect=dialect, strict=True)
-    try:
-        head, *lines = [(rows.line_num, [cell.strip() for cell in row]) for row in rows] or [(0, [])]
-    except csv.Error as wrong:
-        raise UsageError(f"{path}, line {rows.line_num}: {wrong}") from None
-    names = [name.lower() for name in head[1]]
-    if names.count("address") != 1 or names.count("amount") != 1:
-        raise UsageError(f"{path}: the first line must name the columns address and amount, each once")
-    for number, row in lines:
-        cells = dict(zip(names, row, strict=False))
+def read_batch(path: Path, network: Network) -> Iterator[Payment]:
+    """Yield the payments of a CSV file whose header has `address` and `amount`. Other columns are ignored."""
+    header, *rows = _csv_rows(path) or [(0, [])]
+    columns = [name.lower() for name in header[1]]
+    if columns.count("address") != 1 or columns.count("amount") != 1:
+        raise UsageError(
+            f"{path}: the first line must name the columns address and amount, each once",
+            code="invalid-batch",
+        )
+    for number, row in rows:
+        cells = dict(zip(columns, row, strict=False))
         address, amount = cells.get("address", ""), cells.get("amount", "")
         if not address and not amount:
             continue
         where = f"{path}, line {number}"
         try:
             script = address_to_script(address, network)
-        except ValueError as wrong:
-            raise UsageError(f"{where}: {shown(address, 100)}: {wrong}") from None
+        except ValueError as error:
+            raise UsageError(f"{where}: {shown(address, 100)}: {error}", code="invalid-address") from None
         yield Payment(script, amount_sats(amount, where))
+
+
+def _csv_rows(path: Path) -> list[tuple[int, list[str]]]:
+    """Return each row of a CSV file with its line number."""
+    text = read_brought(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
+    try:
+        dialect: type[csv.Dialect] = csv.Sniffer().sniff(text[:4096], delimiters=",;\t")
+    except csv.Error:
+        dialect = csv.excel
+    # Without `strict`, an unclosed quote would hide all later lines.
+    reader = csv.reader(text.splitlines(), dialect=dialect, strict=True)
+    try:
+        return [(reader.line_num, [cell.strip() for cell in row]) for row in reader]
+    except csv.Error as error:
+        raise UsageError(f"{path}, line {reader.line_num}: {error}", code="invalid-batch") from None

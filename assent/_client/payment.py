@@ -1,19 +1,20 @@
-"""A payment's way from its PSBT on the disk to a block: ask, send, follow; from wherever it stands."""
+"""The steps that every payment shares: resume or draft, store, sign, broadcast, and wait for confirmation."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from assent._client.broadcast import send
-from assent._client.events import BackendLost, SpendPrepared
+from msgspec import Struct
+
+from assent._client.broadcast import broadcast
+from assent._client.events import BackendLost, ConfirmationAwaited, report_payment
 from assent._client.overpay import refuse_overpayment
 from assent._client.session import ClientSession
 from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import Verdicts
-from assent.cli.output import Output
+from assent._client.verdicts import NodeVerdict
 from chain.source import Seen
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Request
@@ -23,135 +24,178 @@ from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, ROUND_TRIP_S, Pen
 from cluster.walletdb.states import OnChain
 from taproot.choose import Draft
 
-__all__ = ["begin", "carry", "settle", "understood"]
+__all__ = [
+    "Deliver",
+    "PaymentResult",
+    "begin",
+    "read_payment",
+    "resume_or_draft",
+    "settle",
+    "sign_and_broadcast",
+]
 
 _LOOK_EVERY_S = 3.0
 
-_LEAST_ASKED_S = 15
-"""A short `--wait` means not to wait for a block. Nodes that agree by themselves get their time all the same."""
+_MIN_SIGNING_S = 15
+"""The nodes get at least this long to sign, even if the caller does not want to wait for a confirmation."""
 
 _IDLE_S = 60.0
-"""After so long without a word a Bitcoin node or server may have hung up."""
+"""A chain backend may close a connection that was idle for this long."""
+
+
+class PaymentResult(Struct, frozen=True):
+    """The state of a signed payment. `verdicts` is empty if an earlier call had it signed."""
+
+    wallet: str
+    state: OnChain
+    txid: str
+    sent_sats: int
+    fee_sats: int
+    verdicts: tuple[NodeVerdict, ...]
+
+
+Deliver = Callable[[PaymentResult], None]
+"""Gives a payment's result to the user. The payment stays open, and safe to repeat, until this has returned."""
+
+
+def resume_or_draft(
+    wallet: SyncedWallet,
+    payment_key: str,
+    draft: Callable[[], Draft],
+    *,
+    resumes: Callable[[PendingPayment], bool] = lambda _: True,
+) -> PendingPayment | Draft:
+    """Return the open payment with this key if there is one and `resumes` accepts it, and otherwise call `draft`."""
+    earlier = wallet.payments.open(payment_key)
+    return earlier if earlier is not None and resumes(earlier) else draft()
 
 
 def begin(
-    client: ClientSession, found: SyncedWallet, meant: str, draft: Draft, *, replaces: bytes = b""
+    client: ClientSession,
+    wallet: SyncedWallet,
+    payment_key: str,
+    payment: PendingPayment | Draft,
+    *,
+    replaces: bytes = b"",
 ) -> PendingPayment:
-    """Write a payment down, before anybody is asked."""
-    psbt = found.proven(draft)
-    txid = understood(client, found, psbt, leaf_of(meant)).spend.txid
-    coins = [one.outpoint for one in draft.coins]
-    return found.payments.begin(meant, psbt, txid, coins, replaces=replaces)
+    """Store a draft as a pending payment, before any node sees it. A payment that is already pending is returned."""
+    if isinstance(payment, PendingPayment):
+        return payment
+    psbt = wallet.psbt_of(payment)
+    txid = read_payment(client, wallet, psbt, leaf_of(payment_key)).spend.txid
+    coins = [coin.outpoint for coin in payment.coins]
+    return wallet.payments.begin(payment_key, psbt, txid, coins, replaces=replaces)
 
 
-def understood(client: ClientSession, found: SyncedWallet, psbt: bytes, leaf: str) -> Subject:
-    """What a payment is about; UsageError when it makes no sense."""
-    with _sense_made():
-        return read_once(found.known.wallet, Request(psbt, "", NO_ID, None, leaf), client.party.part.identity)
-
-
-@contextmanager
-def _sense_made() -> Iterator[None]:
-    try:
-        yield
-    except BadRequest as bad:
-        raise UsageError(f"this payment makes no sense: {bad}") from None
+def read_payment(client: ClientSession, wallet: SyncedWallet, psbt: bytes, leaf: str) -> Subject:
+    """Parse a payment's PSBT as the nodes will. Raise UsageError if they would reject it."""
+    with _as_usage_error():
+        return read_once(
+            wallet.known.wallet, Request(psbt, "", NO_ID, None, leaf), client.party.part.identity
+        )
 
 
 def settle(
-    client: ClientSession, found: SyncedWallet, begun: PendingPayment, output: Output, *, wait_s: float = 0
-) -> None:
-    """Go on with a payment until it is in a block, or this long; then say how it stands.
+    client: ClientSession,
+    wallet: SyncedWallet,
+    pending: PendingPayment,
+    deliver: Deliver,
+    *,
+    wait_s: float = 0,
+) -> PaymentResult:
+    """Sign and broadcast a payment as far as needed, wait up to `wait_s` for confirmation, and deliver the result.
 
     Raises:
-        Refused, Waiting, NoQuorum: there is no signature (yet); the same command goes on where that helps.
-        ChainError: it is signed, and the network does not take it or cannot be reached.
+        Refused, Waiting, NoQuorum: there is no signature yet. Except after a refusal, a repeat resumes the payment.
+        ChainError: the payment is signed, but the network rejects it or is unreachable.
     """
-    end = time.monotonic() + wait_s
-    subject = understood(client, found, begun.psbt, begun.leaf)
-    client.progress(SpendPrepared(subject.spend))
-    verdicts = carry(client, found, begun, subject, wait_s)
-    client.party.leave()  # others may work with its records while this waits for a block
-    mined, stands = _followed(found, begun, end)
-    if mined is not begun:
-        begun, subject = mined, understood(client, found, mined.psbt, mined.leaf)
-    output.give(
-        {
-            "wallet": found.known.wallet.charter.name,
-            "state": stands,
-            "txid": begun.txid[::-1].hex(),
-            "sent_sats": subject.spend.sent_sats,
-            "fee_sats": subject.spend.fee_sats,
-            "verdicts": verdicts.facts(),
-        },
-        f"{begun.txid[::-1].hex()} {_WORDS[stands]}",
-    )
-    # Only now: who was not told gives the same command again, and must not pay again.
-    if stands is OnChain.CONFIRMED:
-        found.payments.move(begun.number, State.CONFIRMED)
+    deadline = time.monotonic() + wait_s
+    subject = read_payment(client, wallet, pending.psbt, pending.leaf)
+    report_payment(client.progress, subject.spend)
+    verdicts = sign_and_broadcast(client, wallet, pending, subject, wait_s)
+    client.party.leave()  # other commands may use the record log during the wait
+    current, state = _await_confirmation(wallet, pending, deadline)
+    if current is not pending:
+        subject = read_payment(client, wallet, current.psbt, current.leaf)
+    name, spend = wallet.known.wallet.charter.name, subject.spend
+    result = PaymentResult(name, state, current.txid[::-1].hex(), spend.sent_sats, spend.fee_sats, verdicts)
+    deliver(result)
+    # Close the payment only now. A user who saw no result repeats the command, and that must not pay again.
+    if state is OnChain.CONFIRMED:
+        wallet.payments.move(current.number, State.CONFIRMED)
+    return result
 
 
-def carry(
-    client: ClientSession, found: SyncedWallet, begun: PendingPayment, subject: Subject, wait_s: float
-) -> Verdicts:
-    """Have a payment signed and sent, as far as it is not; raises as `settle`."""
-    verdicts = Verdicts(client.party.need_roster())
-    if found.book.state(begun.txid) is OnChain.UNKNOWN:
-        refuse_overpayment(found, begun, subject.spend)
-        asked_at = time.monotonic()
-        verdicts = _signed(client, found, begun, subject, wait_s)
-        if time.monotonic() - asked_at > _IDLE_S:
-            found.hang_up()
-            found.follow()
-    if found.book.state(begun.txid) is OnChain.WAITING:
-        send(found, begun)
+def sign_and_broadcast(
+    client: ClientSession, wallet: SyncedWallet, pending: PendingPayment, subject: Subject, wait_s: float
+) -> tuple[NodeVerdict, ...]:
+    """Have a payment signed unless it is, and broadcast it unless it is confirmed. `settle` lists the errors."""
+    verdicts: tuple[NodeVerdict, ...] = ()
+    if wallet.book.state(pending.txid) is OnChain.UNKNOWN:
+        refuse_overpayment(wallet, pending, subject.spend)
+        started = time.monotonic()
+        verdicts = _sign(client, wallet, pending, subject, wait_s)
+        if time.monotonic() - started > _IDLE_S:
+            wallet.disconnect()
+            wallet.sync()
+    if wallet.book.state(pending.txid) is OnChain.WAITING:
+        broadcast(wallet, pending)
     return verdicts
 
 
-_WORDS = {
-    OnChain.CONFIRMED: "is in a block",
-    OnChain.WAITING: "waits for a block; `assent history` shows it, and `assent bump` makes it faster",
-    OnChain.REPLACED: "was replaced by another transaction of the same coins, which `assent history` shows",
-    OnChain.UNKNOWN: "is not known on the chain",
-}
-
-
-def _signed(
-    client: ClientSession, found: SyncedWallet, begun: PendingPayment, subject: Subject, wait_s: float
-) -> Verdicts:
-    """Have the nodes sign, and write the transaction down before anything else."""
-    offline = found.payments.is_offline(begun)
+def _sign(
+    client: ClientSession, wallet: SyncedWallet, pending: PendingPayment, subject: Subject, wait_s: float
+) -> tuple[NodeVerdict, ...]:
+    """Get the payment signed, and store the transaction before anything else is done with it."""
+    offline = wallet.payments.is_offline(pending)
     try:
-        with _sense_made():
+        with _as_usage_error():
             result = obtain_signature(
                 client,
                 subject,
-                timeout_s=max(_LEAST_ASKED_S, int(wait_s)),
+                timeout_s=max(_MIN_SIGNING_S, int(wait_s)),
                 life_s=ROUND_TRIP_S if offline else ASKED_FOR_S,
                 offline=offline,
-                before_asking=lambda: found.payments.move(begun.number, State.ASKED),
+                before_asking=lambda: wallet.payments.move(pending.number, State.ASKED),
             )
     except Refused as refused:
-        found.payments.move(begun.number, State.FAILED, str(refused))
+        wallet.payments.move(pending.number, State.FAILED, str(refused))
         raise
     if result.final is None:
-        raise Waiting("a co-signer that is no node must sign too: use `assent psbt export`")
-    found.book.take([Seen.read(result.final.tx)])
-    found.payments.move(begun.number, State.SIGNED, NEVER_SENT)
-    return result.verdicts
+        raise Waiting(
+            "waiting for an external co-signer: give it the PSBT from `assent psbt export`",
+            code="cosigner-needed",
+        )
+    wallet.book.take([Seen.read(result.final.tx)])
+    wallet.payments.move(pending.number, State.SIGNED, NEVER_SENT)
+    return result.verdicts.summary()
 
 
-def _followed(found: SyncedWallet, begun: PendingPayment, end: float) -> tuple[PendingPayment, OnChain]:
-    """The transaction that stands for this payment, and how, at the latest at this time."""
+def _await_confirmation(
+    wallet: SyncedWallet, pending: PendingPayment, deadline: float
+) -> tuple[PendingPayment, OnChain]:
+    """Sync until the payment is no longer unconfirmed or the deadline passes. Return its current version and state."""
+    is_announced = False
     while True:
-        stands = found.book.state(begun.txid)
-        other = found.payments.open(begun.payment_key) if stands is OnChain.REPLACED else None
-        if other is not None and found.book.raw(other.txid):  # bumped, and mined as it was before
-            begun, stands = other, found.book.state(other.txid)
-        if stands is not OnChain.WAITING or time.monotonic() >= end:
-            return begun, stands
-        time.sleep(min(_LOOK_EVERY_S, max(0.0, end - time.monotonic())))
-        was_online = found.source is not None
-        found.follow()
-        if was_online and found.source is None:
-            found.progress(BackendLost(found.trouble))
+        state = wallet.book.state(pending.txid)
+        other = wallet.payments.open(pending.payment_key) if state is OnChain.REPLACED else None
+        if other is not None and wallet.book.raw(other.txid):  # a version with another fee took its place
+            pending, state = other, wallet.book.state(other.txid)
+        if state is not OnChain.WAITING or time.monotonic() >= deadline:
+            return pending, state
+        if not is_announced:
+            wallet.progress(ConfirmationAwaited())
+            is_announced = True
+        time.sleep(min(_LOOK_EVERY_S, max(0.0, deadline - time.monotonic())))
+        was_online = wallet.source is not None
+        wallet.sync()
+        if was_online and wallet.source is None:
+            wallet.progress(BackendLost(wallet.trouble))
+
+
+@contextmanager
+def _as_usage_error() -> Iterator[None]:
+    try:
+        yield
+    except BadRequest as bad:
+        raise UsageError(f"invalid payment: {bad}", code="invalid-payment") from None

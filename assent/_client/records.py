@@ -1,4 +1,4 @@
-"""What a client's commands find in its records, without a line to anybody."""
+"""Read a client's wallets from its record log, without any network access."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ __all__ = ["book_of", "sense_made_of", "wallet_of"]
 
 
 def book_of(party: Party) -> WalletBook:
-    """A client's wallets; StateError when its records make no sense."""
+    """Return the client's wallets. Raise StateError if a stored record is malformed."""
     with sense_made_of(party):
         return WalletBook.of(party.standing)
 
 
 @contextmanager
 def sense_made_of(party: Party) -> Iterator[None]:
-    """While records are read: StateError when one makes no sense."""
+    """Turn the ValueError of a malformed record into a StateError that names the database."""
     try:
         yield
     except ValueError as error:
@@ -28,16 +28,19 @@ def sense_made_of(party: Party) -> Iterator[None]:
 
 
 def wallet_of(book: WalletBook, name: str) -> Proposed:
-    """The finished wallet of this name, or the only one; ConfigError when that names none."""
+    """Return the finished wallet with this name, or the only wallet if `name` is empty. Raise ConfigError otherwise."""
     wallets = book.wallets
-    if name and name not in wallets:
-        known = ", ".join(sorted(wallets)) or "none"
-        raise ConfigError(f"no wallet {name} here; wallets: {known}")
-    if not name and len(wallets) != 1:
+    if name in wallets or (not name and len(wallets) == 1):
+        return wallets[name] if name else next(iter(wallets.values()))
+    names = ", ".join(sorted(wallets))
+    if name:
         raise ConfigError(
-            f"there are several wallets ({', '.join(sorted(wallets))}): name one with --wallet"
-            if wallets
-            else "there is no finished wallet here yet: `assent wallet take` gets those of the cluster, "
-            "`assent keygen` makes one"
+            f"no wallet {name} on this client (wallets: {names or 'none'})", code="unknown-wallet"
         )
-    return wallets[name] if name else next(iter(wallets.values()))
+    if wallets:
+        raise ConfigError(f"this client has several wallets ({names})", code="ambiguous-wallet")
+    raise ConfigError(
+        "this client has no finished wallet yet; fetch the cluster's wallets with `assent wallet take`, "
+        "or create one with `assent keygen`",
+        code="no-wallet",
+    )

@@ -100,7 +100,7 @@ def sign_without_coordinator(
         subject = connection.ask(psbt, _REQUEST_LIFE_S * 1000)
         progress(SpendPrepared(subject.spend))
         progress(ApprovalsNeeded(nodes))
-        progress(RequestSent(subject.request_id, is_repeat=False))
+        progress(RequestSent(subject.request_id))
         view = SigningView(Asked(subject, SignedMessage(b"", b""), 0), "open", nodes=connection.nodes)
         connection.wait(lambda: report_news(progress, verdicts, view), timeout_s)
         connection.tell(view)

@@ -1,4 +1,4 @@
-"""Earlier payments, found again after the wallet's file was lost."""
+"""Rebuild the list of earlier payments after the wallet's database was lost."""
 
 from __future__ import annotations
 
@@ -8,26 +8,34 @@ from cluster.requests.subject import Subject
 from cluster.walletdb.payments import meant_by, paying
 from taproot import Payment
 
-__all__ = ["store"]
+__all__ = ["restore_payments"]
 
 
-def store(client: ClientSession, found: SyncedWallet) -> None:
-    """Where the wallet's file was lost, this client's records still tell what it asked for and may yet be mined."""
-    if not found.payments.is_empty:
+def restore_payments(client: ClientSession, wallet: SyncedWallet) -> None:
+    """If the database has no payments, add the signing requests from the record log that could still confirm."""
+    if not wallet.payments.is_empty:
         return
-    asked = client.requests_for({one.coin.outpoint.txid for one in found.book.coins()})
-    subjects = [one.subject for one in asked if one.subject.wallet.wallet_id == found.known.wallet.wallet_id]
-    for paid in (output for one in subjects for output in one.spend.outputs):
-        if paid.swap is not None:
-            found.swaps.keep(paid.swap, paid.amount_sats)
-    found.payments.store(
-        (_meant(one), one.psbt, one.spend.txid, [coin.outpoint for coin in one.spend.inputs])
-        for one in subjects
+    wallet_id = wallet.known.wallet.wallet_id
+    requests = client.requests_for({held.coin.outpoint.txid for held in wallet.book.coins()})
+    subjects = [request.subject for request in requests if request.subject.wallet.wallet_id == wallet_id]
+    for output in (output for subject in subjects for output in subject.spend.outputs):
+        if output.swap is not None:
+            wallet.swaps.keep(output.swap, output.amount_sats)
+    wallet.payments.store(
+        (
+            _payment_key(subject),
+            subject.psbt,
+            subject.spend.txid,
+            [coin.outpoint for coin in subject.spend.inputs],
+        )
+        for subject in subjects
     )
 
 
-def _meant(subject: Subject) -> str:
-    paid = [one for one in subject.spend.outputs if one.path is None or not one.path.branch]
+def _payment_key(subject: Subject) -> str:
+    paid = [output for output in subject.spend.outputs if output.path is None or not output.path.branch]
     if len(paid) == 1 and paid[0].swap is not None:
         return meant_by(paid[0].swap.invoice)
-    return paying([Payment(one.script_pubkey, one.amount_sats) for one in paid], leaf=subject.route.name)
+    return paying(
+        [Payment(output.script_pubkey, output.amount_sats) for output in paid], leaf=subject.route.name
+    )

@@ -1,10 +1,11 @@
-"""What the client's commands share: its open data directory, and its line to the coordinator."""
+"""An unlocked client: its data directory, keys and wallets, and its connection to the coordinators."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from assent._client.coordinator import connect
 from assent._client.records import sense_made_of
 from assent.events import Progress
 from cluster.devices.asked import Asked, asked_before
@@ -19,7 +20,7 @@ __all__ = ["ClientSession", "requests_for"]
 
 @dataclass(frozen=True, slots=True)
 class ClientSession:
-    """A client's command at work."""
+    """A client's open data directory and keys, for the duration of one workflow. `book` lists its wallets."""
 
     progress: Progress
     party: Party
@@ -27,19 +28,23 @@ class ClientSession:
     book: WalletBook
 
     def asked_before(self, spend: Spend) -> list[Asked]:
-        """Its requests that may spend coins of this, in order; StateError when one makes no sense."""
+        """Return this client's earlier signing requests that may share an input with `spend`, oldest first."""
         return self.requests_for({coin.outpoint.txid for coin in spend.inputs})
 
-    def requests_for(self, coins: Iterable[bytes]) -> list[Asked]:
-        """As the function of this name."""
-        return requests_for(self.party, self.book, coins)
+    def requests_for(self, txids: Iterable[bytes]) -> list[Asked]:
+        """Return this client's signing requests that spend outputs of these transactions, oldest first."""
+        return requests_for(self.party, self.book, txids)
 
     def line(self) -> ClientConnection:
-        """Dial the coordinator."""
-        return ClientConnection(self.party, self.keys, self.book)
+        """Start connecting to the coordinators. Raise PeerError if it is already certain that none will answer."""
+        return connect(self.party, self.keys, self.book)
 
 
-def requests_for(party: Party, book: WalletBook, coins: Iterable[bytes]) -> list[Asked]:
-    """A client's requests that spend what these transactions (txids) created; StateError when one makes no sense."""
+def requests_for(party: Party, book: WalletBook, txids: Iterable[bytes]) -> list[Asked]:
+    """Return a client's signing requests that spend outputs of these transactions, oldest first.
+
+    Raises:
+        StateError: a stored record is malformed.
+    """
     with sense_made_of(party):
-        return list(asked_before(party.records, book.by_id, *coins).values())
+        return list(asked_before(party.records, book.by_id, *txids).values())

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from assent._client.session import ClientSession
-from assent._client.signing_events import RequestSent, SignatureReused
+from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
 from assent._client.verdicts import Verdicts, outcome_error, report_news
 from cluster.devices.asked import Asked, same_request
 from cluster.devices.client_views import ENDED, SigningView
@@ -101,6 +101,8 @@ def ask(
 
         def is_done() -> bool:
             report_news(client.progress, verdicts, view)
+            for event in () if offline else verdicts.missing_nodes(view):
+                client.progress(event)
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost the request, so resend the same message
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
@@ -117,13 +119,33 @@ def ask(
                 raise view.fault
         heard, silence = connection.client.cluster.heard, connection.silence
     if view.final is not None or view.parts:
+        client.progress(RequestSigned(_approvers(client, view, verdicts)))
         return view, verdicts
     if offline and view.open and _needs_a_round_trip(view):
-        short = view.subject.request_id.hex()[:16]
-        asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
-        first = f", once enough of {asking} have approved (assent approve {short})" if asking else ""
-        raise Waiting(f"it waits for an offline device{first}: assent offline export {short}")
+        raise _round_trip_error(view, verdicts)
     raise outcome_error(view, verdicts, silence, heard=heard)
+
+
+def _approvers(client: ClientSession, view: SigningView, verdicts: Verdicts) -> tuple[str, ...]:
+    """Return the names of the nodes that approved. A signature can arrive before its signers' verdicts do."""
+    roster, charter = client.party.need_roster(), view.subject.wallet.charter
+    signers = () if view.signed is None else view.signed.signers
+    signing = [
+        roster.name_of(node.identity)
+        for node in charter.members
+        if charter.participant(node.identity) in signers
+    ]
+    return tuple(sorted({*signing, *verdicts.names(Decision.APPROVE)}))
+
+
+def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
+    short_id = view.subject.request_id.hex()[:16]
+    asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
+    first = f"once enough of {asking} have approved with `assent approve {short_id}`, " if asking else ""
+    return Waiting(
+        f"waiting for the air-gapped signer: {first}run `assent offline export {short_id}` and take the bundle to it",
+        code="awaiting-round-trip",
+    )
 
 
 def _needs_a_round_trip(view: SigningView) -> bool:
@@ -140,8 +162,9 @@ def _submit(
     if earlier is not None:
         request_id = earlier.subject.request_id
         connection.client.signing[request_id] = SigningView(earlier)
+        client.progress(RequestResumed(request_id))
     else:
         request_id, step = connection.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
         connection.send(step)
-    client.progress(RequestSent(request_id, is_repeat=earlier is not None))
+        client.progress(RequestSent(request_id))
     return connection.client.signing[request_id]

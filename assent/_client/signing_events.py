@@ -2,20 +2,46 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import ClassVar
 
 from assent.events import Event, Level
+from cluster.errors import one_line
+from cluster.machine.clocks_apart import apart_words
 from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
-__all__ = [
-    "CoordinatorNotNotified",
-    "NodeReported",
-    "NumberNeeded",
-    "RemedyKnown",
-    "RequestSent",
-    "SignatureReused",
-]
+ABSENCES = {
+    "unreachable": "cannot be reached",
+    "version-mismatch": "runs another version",
+    "not-asked": "not asked, as the others are enough",
+}
+"""Descriptions of a node that gave no verdict, by the reachability that the coordinator reports."""
+
+APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
+"""The verdict codes with which a node asks for the roster's approvers instead of its owner."""
+
+
+def with_codes(text: str, codes: Collection[str]) -> str:
+    """Append verdict codes to `text` in parentheses, if there are any."""
+    return f"{text} ({', '.join(codes)})" if codes else text
+
+
+def approval_advice(node: str, codes: Collection[str], request_id: bytes) -> str:
+    """Return who must approve a request for `node`, and with which command."""
+    command = f"run `assent approve {_short(request_id)}`"
+    if not APPROVER_CODES & set(codes):
+        return f"{node}'s owner: {command} on {node}"
+    if set(codes) <= APPROVER_CODES:
+        return f"the approvers in {node}'s policy: {command} on each approver's device"
+    return (
+        f"{node}'s owner and the approvers in its policy: {command} on {node} and on each approver's device"
+    )
+
+
+def _short(request_id: bytes) -> str:
+    return request_id.hex()[:16]
 
 
 class SignatureReused(Event, frozen=True):
@@ -26,18 +52,178 @@ class SignatureReused(Event, frozen=True):
         return "this was signed before; reusing the signature"
 
 
-class RequestSent(Event, frozen=True):
-    """A signing request was stored and handed to the connection. `is_repeat` marks one that was sent before."""
+class NoteAttached(Event, frozen=True):
+    """The request carries a note, which owners will see marked as unverified."""
 
-    request_id: bytes
-    is_repeat: bool
+    note: str
 
     def describe(self) -> str:
-        """Return the request's id and confirmation code."""
-        head = (
-            "asking again for the same request" if self.is_repeat else f"request {self.request_id.hex()[:16]}"
+        """Return the note as owners see it."""
+        return f"  note “{one_line(self.note)}” (unverified)"
+
+
+class SwapCheckSkipped(Event, frozen=True):
+    """The wallet's database could not be opened, so no swap proofs were added to the PSBT."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the reason."""
+        return f"cannot check whether this PSBT funds a swap: {self.reason}"
+
+
+class RequestSent(Event, frozen=True):
+    """A new signing request was stored and sent."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return the request's id."""
+        return f"sent request {_short(self.request_id)} to the coordinator"
+
+
+class RequestResumed(Event, frozen=True):
+    """An identical request is still open, so it is sent again instead of a new one."""
+
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return the request's id."""
+        return f"asking again for the same request, {_short(self.request_id)}"
+
+
+class RequestIdentified(Event, frozen=True):
+    """A node did not approve at once, so people need the request's id and confirmation code to check it."""
+
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return the id and the confirmation code."""
+        return f"request {_short(self.request_id)}\n  confirmation code: {request_words(self.request_id)}"
+
+
+class RequestSigned(Event, frozen=True):
+    """Enough nodes approved and signed the request."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+    approvers: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the names of the nodes that approved."""
+        return f"approved by {', '.join(self.approvers) or 'enough nodes'}"
+
+
+class NodeApproved(Event, frozen=True):
+    """A node approved the request."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    node: str
+
+    def describe(self) -> str:
+        """Return the node's name."""
+        return f"  {self.node}: approves"
+
+
+class ApprovalGiven(NodeApproved, frozen=True):
+    """A node that had been holding up the request has now approved it."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+
+
+class NodeRefused(Event, frozen=True):
+    """A node refused the request. The others may still be enough to sign."""
+
+    level: ClassVar[Level] = Level.REFUSAL
+    node: str
+    codes: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the node's name and codes."""
+        return with_codes(f"  {self.node}: refuses", self.codes)
+
+
+class ApprovalAwaited(Event, frozen=True):
+    """A node's policy requires the approval of its owner or of the roster's approvers."""
+
+    level: ClassVar[Level] = Level.WARNING
+    node: str
+    codes: tuple[str, ...]
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return who must run which command."""
+        return f"waiting for {approval_advice(self.node, self.codes, self.request_id)}"
+
+
+class NodeDelays(Event, frozen=True):
+    """A node will not approve yet, for example because its policy imposes a delay."""
+
+    level: ClassVar[Level] = Level.WARNING
+    node: str
+    codes: tuple[str, ...]
+    request_id: bytes
+
+    def describe(self) -> str:
+        """Return the node's name and the command that explains the delay."""
+        command = f"`assent explain {_short(self.request_id)}`"
+        return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"
+
+
+class NodeAbsent(Event, frozen=True):
+    """A node gave no verdict. `reach` is a key of `ABSENCES`."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    node: str
+    reach: str
+
+    def describe(self) -> str:
+        """Return the node's name and the reason."""
+        return f"  {self.node}: {ABSENCES.get(self.reach, 'has not answered')}"
+
+
+class NodesAwaited(Event, frozen=True):
+    """The request cannot be signed until at least one of these unreachable nodes connects."""
+
+    level: ClassVar[Level] = Level.WARNING
+    nodes: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the nodes' names and how to start them."""
+        return (
+            f"waiting for {' or '.join(self.nodes)} to connect: run `assent run` there, "
+            "or open Assent if it is a phone"
         )
-        return f"{head}\n  match words: {request_words(self.request_id)}"
+
+
+class NodeIncompatible(NodeAbsent, frozen=True):
+    """A node cannot take part because it runs an incompatible version."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+
+class NodeMisbehaved(Event, frozen=True):
+    """The coordinator claims that a node sent an invalid partial signature."""
+
+    level: ClassVar[Level] = Level.REFUSAL
+    node: str
+
+    def describe(self) -> str:
+        """Return the node's name and the claim."""
+        return f"  {self.node}: MISBEHAVED (an invalid partial signature), according to the coordinator"
+
+
+class ClockWrong(Event, frozen=True):
+    """A node's clock is `off_ms` ahead of this device's, which is too far for its messages to count."""
+
+    level: ClassVar[Level] = Level.WARNING
+    node: str
+    off_ms: int
+
+    def describe(self) -> str:
+        """Return the node's name and the difference."""
+        return f"  {self.node}: its clock is {apart_words(self.off_ms)}; correct it on that device"
 
 
 class NodeReported(Event, frozen=True):
@@ -61,8 +247,8 @@ class NumberNeeded(Event, frozen=True):
         """Return the number."""
         number = request_number(self.request_id)
         if self.is_certain:
-            return f"  the number for that owner: {number} (assent approve ID --number {number})"
-        return f"  the number, if an owner is asked for it: {number}"
+            return f"  the owner must type this number: `assent approve {_short(self.request_id)} --number {number}`"
+        return f"  if the owner is asked for a number, it is {number}"
 
 
 class RemedyKnown(Event, frozen=True):

@@ -1,4 +1,4 @@
-"""A wallet with its coins: what the commands about money share."""
+"""A wallet's database, synced with the chain backend."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from assent._client.swap_proofs import proven
+from assent._client.records import wallet_of
+from assent._client.session import ClientSession
+from assent._client.swap_proofs import with_swap_proofs
 from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault, Reporter, Source, Step, Tip
@@ -25,12 +27,17 @@ from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
-__all__ = ["Known", "SyncedWallet", "synced_wallet"]
+__all__ = ["Known", "SyncedWallet", "backend_unreachable", "client_wallet", "synced_wallet"]
 
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """A wallet, the first address of each branch that nobody was given yet, and when it was made (0: not known)."""
+    """A wallet, with what a sync needs to know about it.
+
+    Attributes:
+        used: the first receive index and the first change index that were never handed out.
+        since_s: when the wallet was created, in Unix time; 0 if unknown.
+    """
 
     wallet: Wallet
     used: tuple[int, int]
@@ -38,16 +45,19 @@ class Known:
 
     @classmethod
     def of(cls, proposed: Proposed) -> Known:
-        """As a client knows it."""
+        """Convert a finished wallet from a client's records."""
         wallet = proposed.wallet
-        assert wallet is not None  # wallet_of gives finished ones only
+        assert wallet is not None  # callers pass only finished wallets
         receive, change = wallet.next_indexes
         return cls(wallet, (max(receive, proposed.next_address), change), proposed.made_ms // 1000)
 
 
 @dataclass(slots=True)
 class SyncedWallet:
-    """A wallet's book, and the line to the chain while there is one; `trouble` says why not."""
+    """A wallet's open database (`book`) and its connection to the chain backend (`source`).
+
+    While the backend is unreachable, `source` is None and `trouble` gives the reason.
+    """
 
     progress: Progress
     socks: str
@@ -62,8 +72,8 @@ class SyncedWallet:
     trouble: str = ""
     tip: Tip | None = None
 
-    def follow(self) -> None:
-        """Read what is new on the chain; what was known stays where it cannot be reached."""
+    def sync(self) -> None:
+        """Read new blocks, connecting first if needed. On failure, set `trouble` and keep what is stored."""
         try:
             if self.source is None:
                 self.source = self.connect()
@@ -71,66 +81,77 @@ class SyncedWallet:
             self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
             self.trouble = ""
         except ChainFault as fault:
-            self.hang_up()
+            self.disconnect()
             self.trouble = str(fault)
 
     def online(self) -> Source:
-        """The line to the chain; ChainError when there is none."""
+        """Return the connection to the chain backend. Raise ChainError if there is none."""
         if self.source is None:
-            raise ChainError(f"no word from the chain: {self.trouble}")
+            raise backend_unreachable(self.trouble)
         return self.source
 
     def rate(self) -> float:
-        """What the newest blocks' transactions paid (sat/vB); ChainError when nobody says it."""
+        """Return the fee rate of recent blocks in sat/vB. Raise ChainError if the backend is unreachable."""
         try:
             return self.online().rate()
         except ChainFault as fault:
-            raise ChainError(f"no word from the chain: {fault}") from None
+            raise backend_unreachable(str(fault)) from None
 
     def least_rate_kvb(self) -> int:
-        """Return the rate below which the backend drops transactions; 0 if that is not known."""
+        """Return the fee rate (sat/kvB) below which the backend drops transactions, or 0 if it is unknown."""
         return 0 if self.source is None else self.source.least_rate_kvb()
 
-    def hang_up(self) -> None:
-        """Let go of the line; harmless twice."""
+    def disconnect(self) -> None:
+        """Close the connection to the chain backend, if there is one."""
         if self.source is not None:
             self.source.close()
             self.source = None
 
-    def free(self) -> list[Held]:
-        """The coins that can be spent now: those that no open payment has, and nobody froze."""
-        promised, frozen, unsent = self.payments.promised(), self.labels.frozen(), self.payments.unsent()
-        ripe = [one for one in self.book.coins() if one.ripe and one.coin.outpoint.txid not in unsent]
+    def spendable(self) -> list[Held]:
+        """Return the UTXOs that are ready to spend, not frozen, and not reserved by a pending payment."""
+        reserved, frozen, unsent = self.payments.promised(), self.labels.frozen(), self.payments.unsent()
+        ready = [held for held in self.book.coins() if held.ripe and held.coin.outpoint.txid not in unsent]
         return [
-            one for one in ripe if one.coin.outpoint not in promised and str(one.coin.outpoint) not in frozen
+            held
+            for held in ready
+            if held.coin.outpoint not in reserved and str(held.coin.outpoint) not in frozen
         ]
 
-    def followed(self, one: Offered) -> Offered:
-        """With what the chain says of it, where that can be reached; ChainError when it stops answering."""
-        if self.source is None or self.tip is None:
-            return one
-        try:
-            return self.swaps.follow(one, self.source, self.tip.height)
-        except ChainFault as fault:
-            raise ChainError(f"no word from the chain: {fault}; the same command goes on") from None
+    def sync_swap(self, offer: Offered) -> Offered:
+        """Return the swap updated from the chain, or unchanged if there is no connection.
 
-    def proven(self, draft: Draft) -> bytes:
-        """A draft's PSBT, with the proofs of the swaps that it pays."""
-        return proven(draft.psbt, self.known.wallet, self.swaps, follow=self.followed)
+        Raises:
+            ChainError: the backend stopped answering.
+        """
+        if self.source is None or self.tip is None:
+            return offer
+        try:
+            return self.swaps.follow(offer, self.source, self.tip.height)
+        except ChainFault as fault:
+            raise backend_unreachable(f"{fault}; try again to resume") from None
+
+    def psbt_of(self, draft: Draft) -> bytes:
+        """Return the draft's PSBT, with a proof for each swap that it funds."""
+        return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
     def next_change(self) -> int:
-        """The first change address that no transaction has used."""
+        """Return the first change index that no transaction has used."""
         return max(self.known.used[1], self.book.next_place(1))
+
+
+def backend_unreachable(reason: str) -> ChainError:
+    """Return the error for a chain backend that does not answer."""
+    return ChainError(f"cannot reach the chain backend: {reason}", code="backend-unreachable")
 
 
 @contextmanager
 def synced_wallet(
     progress: Progress, datadir: DataDir, known: Known, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
-    """Open a wallet's book, and follow the chain; other commands may work with the party's records meanwhile."""
+    """Open a wallet's database and sync it. The lock of `party` is released first, since a sync can take long."""
     config, reporter = read_config(datadir), SyncProgress(progress)
     book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
-    found = SyncedWallet(
+    wallet = SyncedWallet(
         progress,
         config.socks,
         known,
@@ -144,8 +165,16 @@ def synced_wallet(
     try:
         if party is not None:
             party.leave()
-        found.follow()
-        yield found
+        wallet.sync()
+        yield wallet
     finally:
-        found.hang_up()
+        wallet.disconnect()
         book.close()
+
+
+@contextmanager
+def client_wallet(client: ClientSession, name: str) -> Iterator[SyncedWallet]:
+    """Open and sync the client's wallet with this name, or its only wallet if `name` is empty."""
+    known = Known.of(wallet_of(client.book, name))
+    with synced_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
+        yield wallet

@@ -1,4 +1,4 @@
-"""A PSBT that locks coins in a swap gets the proof of that, whichever command made it."""
+"""Add swap proofs to a PSBT that funds a submarine swap, whichever workflow built it."""
 
 from __future__ import annotations
 
@@ -12,65 +12,77 @@ from taproot import PsbtRefused
 from taproot.reading import read_document
 from taproot.swap_fields import with_proofs
 
-__all__ = ["proven"]
+__all__ = ["with_swap_proofs"]
 
 
-def proven(
+def with_swap_proofs(
     psbt: bytes,
     wallet: Wallet,
     swaps: Swaps,
-    wanted: Offered | None = None,
+    required: Offered | None = None,
     *,
-    follow: Callable[[Offered], object] = lambda _: None,
+    sync: Callable[[Offered], object] = lambda _: None,
 ) -> bytes:
-    """With a proof at each output that is a known swap's; one of them must be the `wanted` one.
+    """Return the PSBT with a proof on each output that funds a known swap.
 
-    `follow` reads what the chain says of a swap, where there is a line to it.
+    Args:
+        required: a swap that the PSBT must fund.
+        sync: updates a swap from the chain before it is checked.
 
     Raises:
-        UsageError: an amount is not the offer's.
-        Refused: the provider knows the preimage already, and would take the coins for nothing.
+        UsageError: the PSBT does not fund `required`, or an amount differs from the offer.
+        Refused: the provider could claim the coins without paying anything for them.
     """
-    if wanted is None and swaps.is_empty:
+    if required is None and swaps.is_empty:
         return psbt
     try:
         outputs = read_document(psbt).psbt.outputs
     except PsbtRefused as refused:
-        if wanted is None:  # such as one that a co-signer signed first: its reader decides
+        if required is None:  # it may be valid all the same, such as one that a co-signer signed first
             return psbt
-        raise UsageError(str(refused)) from None
-    found = {
-        at: one for at, output in enumerate(outputs) for one in swaps.at(bytes(output.script_pub_key or b""))
+        raise UsageError(str(refused), code="invalid-psbt") from None
+    funded = {
+        index: offer
+        for index, output in enumerate(outputs)
+        for offer in swaps.at(bytes(output.script_pub_key or b""))
     }
-    if wanted is not None and wanted not in found.values():
+    if required is not None and required not in funded.values():
         raise UsageError(
-            f"this PSBT pays nothing to swap {wanted.id}: `assent swap show {wanted.id}` has its address"
+            f"this PSBT pays nothing to swap {required.id}; `assent swap show {required.id}` shows its address",
+            code="swap-not-funded",
         )
-    for at, one in found.items():
-        for other in swaps.of(one.swap.invoice):
-            follow(other)
-        _check_payable(one, outputs[at].amount, swaps)
-    if not found:
+    for index, offer in funded.items():
+        for sibling in swaps.of(offer.swap.invoice):
+            sync(sibling)
+        _check_payable(offer, outputs[index].amount, swaps)
+    if not funded:
         return psbt
-    height = max(one.offered_at for one in found.values())
-    proofs = {at: one.swap for at, one in found.items()}
+    height = max(offer.offered_at for offer in funded.values())
+    proofs = {index: offer.swap for index, offer in funded.items()}
     return with_proofs(psbt, wallet.public, proofs, height, swaps.receipts())
 
 
-def _check_payable(one: Offered, locked_sats: int | None, swaps: Swaps) -> None:
-    if any(other.preimage for other in swaps.of(one.swap.invoice)):
+def _check_payable(offer: Offered, lock_sats: int | None, swaps: Swaps) -> None:
+    invoice = offer.swap.invoice
+    if any(sibling.preimage for sibling in swaps.of(invoice)):
         raise Refused(
-            f"the invoice of swap {one.id} is paid already: the provider would take this for nothing"
+            f"the invoice of swap {offer.id} is paid already, so the provider could take these coins for nothing",
+            code="invoice-already-paid",
         )
-    # Dust that anybody can send there must not stop a payment.
-    before = (amount for other in swaps.of(one.swap.invoice) for amount in swaps.coins(other).values())
-    if any(amount >= one.swap.invoice.amount_sats for amount in before):
+    # Anybody can send dust to a swap's address, and that must not block the payment.
+    earlier = (amount for sibling in swaps.of(invoice) for amount in swaps.coins(sibling).values())
+    if any(amount >= invoice.amount_sats for amount in earlier):
         raise Refused(
-            f"coins were locked for the invoice of swap {one.id} already: the provider would take both"
+            f"coins were already locked for the invoice of swap {offer.id}, and the provider could claim both",
+            code="invoice-already-funded",
         )
-    if not one.provider:
-        raise Refused(f"no provider offered swap {one.id} to this client: it is kept for its refund alone")
-    if locked_sats != one.sats:
+    if not offer.provider:
+        raise Refused(
+            f"swap {offer.id} was recovered, not offered to this client, so it can only be refunded",
+            code="swap-refund-only",
+        )
+    if lock_sats != offer.sats:
         raise UsageError(
-            f"swap {one.id} wants exactly {sats(one.sats)}: the provider pays for no other amount"
+            f"swap {offer.id} needs exactly {sats(offer.sats)}; the provider accepts no other amount",
+            code="swap-amount-mismatch",
         )

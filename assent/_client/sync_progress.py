@@ -1,4 +1,4 @@
-"""Shows how far a sync with the chain has come, and how long the rest will take."""
+"""Turn the progress of a sync with the chain into events, with an estimate of the time left."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _EVERY_S = 2.0
 
 @dataclass(slots=True)
 class _Run:
-    """One step, from its first report to its last."""
+    """The progress of one sync step since its first report."""
 
     began_s: float
     began_at: int
@@ -26,7 +26,7 @@ class _Run:
 
 
 class SyncProgress(Reporter):
-    """Prints a line every two seconds at most, so a short sync prints nothing."""
+    """A sync reporter that emits an event at most every two seconds, so a short sync emits none."""
 
     def __init__(self, report: Progress, clock: Callable[[], float] = time.monotonic) -> None:
         self._report, self._clock = report, clock
@@ -34,7 +34,7 @@ class SyncProgress(Reporter):
         self._shown_s = clock()
 
     def progress(self, step: Step, done: int, total: int) -> None:
-        """Print how far the step is, with an estimate from its speed so far."""
+        """Report how far the step is, with an estimate from its speed so far."""
         now_s = self._clock()
         if done >= total:
             ended = self._runs.pop(step, None)
@@ -50,5 +50,5 @@ class SyncProgress(Reporter):
         self._report(SyncAdvanced(step, run.done, total, left_s))
 
     def warn(self, text: str) -> None:
-        """Print one line."""
+        """Report a warning of the backend."""
         self._report(BackendWarning(text))

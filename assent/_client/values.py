@@ -1,4 +1,7 @@
-"""Values that a person types at a command: amounts, addresses, dates, times, coins; each wrong one is a UsageError."""
+"""Parse values that a user types: amounts, fee rates, addresses, dates, durations and outpoints.
+
+Each function raises UsageError for invalid text. Its `option` argument names the input in that error.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 from cluster.errors import UsageError, one_line
 from cluster.roster.roster import CoordinatorEntry, Roster
-from policy.profile.units import DURATION, SATS, NotAQuantity
+from policy.profile.units import DURATION, RATE, SATS, NotAQuantity
 from taproot import Network, OutPoint, address_to_script, read_payee
 
 __all__ = [
@@ -16,6 +19,7 @@ __all__ = [
     "duration_s",
     "gatherer_of",
     "payee_of",
+    "rate_kvb",
     "script_of",
     "until_ms",
 ]
@@ -29,72 +33,90 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def amount_sats(text: str, option: str) -> int:
-    """An amount with its unit (`0.01btc`, `200_000sat`) in sats."""
+    """Parse an amount with its unit, such as `0.01 BTC` or `200_000sat`, into sats."""
     try:
-        # Apart from its unit it is read by the stricter rule, which profiles in force are spared.
+        # A space before the unit selects the parser's strict mode, which rejects the ambiguous `500.000sat`.
         return SATS.parse(re.sub(r"(?<=[0-9])(?=[A-Za-z])", " ", text))
-    except NotAQuantity as wrong:
-        raise UsageError(f"{option}: {wrong}; write an amount such as 200_000sat or 0.5btc") from None
+    except NotAQuantity as error:
+        raise UsageError(
+            f"{option}: {error}; write an amount such as 0.005 BTC or 5,000 sat", code="invalid-amount"
+        ) from None
+
+
+def rate_kvb(text: str, option: str) -> int:
+    """Parse a fee rate such as `3sat/vB` into sat/kvB."""
+    try:
+        return RATE.parse(text)
+    except NotAQuantity as error:
+        raise UsageError(
+            f"{option} {text[:40]}: {error}; write a fee rate such as 3sat/vB", code="invalid-fee-rate"
+        ) from None
 
 
 def script_of(text: str, network: str, option: str) -> bytes:
-    """The output script of an address of this network."""
+    """Parse an address of this network into its output script."""
     try:
         return address_to_script(text, Network(network))
-    except ValueError as wrong:
-        raise UsageError(f"{option}: {one_line(str(wrong))}") from None
+    except ValueError as error:
+        raise UsageError(f"{option}: {one_line(str(error))}", code="invalid-address") from None
 
 
 def payee_of(text: str, network: str, option: str) -> bytes:
-    """An address, or `node:` and a Lightning node's key, as policies count payees."""
+    """Parse an address, or `node:` and a Lightning node's key, into the bytes by which policies identify a payee."""
     try:
         return read_payee(text, Network(network))
-    except ValueError as wrong:
-        raise UsageError(f"{option}: {one_line(str(wrong))}") from None
+    except ValueError as error:
+        raise UsageError(f"{option}: {one_line(str(error))}", code="invalid-address") from None
 
 
 def until_ms(text: str, option: str) -> int:
-    """The end of a day (`2027-01-31`, by UTC), in ms: the first moment after it."""
+    """Parse a date such as `2027-01-31` into the Unix time, in ms, at which that day ends in UTC."""
     try:
         if not _DATE.fullmatch(text):
             raise ValueError
         day = datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
         return (day + timedelta(days=1) - _EPOCH) // timedelta(milliseconds=1)
     except (ValueError, OverflowError):
-        raise UsageError(f"{option}: write the last day, such as 2027-01-31") from None
+        raise UsageError(
+            f"{option}: invalid date; write the last day, such as 2027-01-31", code="invalid-date"
+        ) from None
 
 
 def coin_of(text: str, option: str) -> OutPoint:
-    """An outpoint as explorers write it, `TXID:INDEX`."""
-    found = _COIN.fullmatch(text)
-    if found is None or int(found[2]) > 0xFFFFFFFF:
-        raise UsageError(f"{option}: write a coin as TXID:INDEX")
-    return OutPoint(bytes.fromhex(found[1])[::-1], int(found[2]))
+    """Parse an outpoint in the form `TXID:INDEX`."""
+    match = _COIN.fullmatch(text)
+    if match is None or int(match[2]) > 0xFFFFFFFF:
+        raise UsageError(f"{option}: invalid outpoint; write a coin as TXID:INDEX", code="invalid-outpoint")
+    return OutPoint(bytes.fromhex(match[1])[::-1], int(match[2]))
 
 
 def gatherer_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:
-    """Who gathers a rescue, `NAME=tcp://HOST:PORT`: a node or client of the roster, and where it listens."""
+    """Parse `NAME=tcp://HOST:PORT`: the node or client that coordinates a rescue, and where it listens."""
     from cluster.transport import check_endpoint
 
     name, _, endpoint = text.partition("=")
-    found = next((entry for entry in (*roster.nodes, *roster.clients) if entry.name == name), None)
-    if found is None or not endpoint:
+    member = next((entry for entry in (*roster.nodes, *roster.clients) if entry.name == name), None)
+    if member is None or not endpoint:
         raise UsageError(
-            f"{option} {text[:80]}: write NAME=tcp://HOST:PORT, NAME being a node or client of the roster"
+            f"{option} {text[:80]}: write NAME=tcp://HOST:PORT, where NAME is a node or client of the roster",
+            code="invalid-rescue-address",
         )
-    return CoordinatorEntry(name, found.identity, found.transport, check_endpoint(endpoint))
+    return CoordinatorEntry(name, member.identity, member.transport, check_endpoint(endpoint))
 
 
 def duration_s(text: str, option: str) -> int:
-    """A time with its unit (`90s`, `10m`, `24h`, `7d`) in seconds; UsageError for anything else, and for none."""
+    """Parse a positive duration with its unit, such as `90s`, `10m`, `24h` or `7d`, into seconds."""
     match = _DURATION.fullmatch(text)
     try:
-        # Nobody waits for months: `m` are minutes here, and not in a profile.
+        # A policy rejects `m` as ambiguous. No command waits for months, so here it means minutes.
         seconds = (
             int(match[1]) * _SECONDS[match[2]] if match else DURATION.parse(_MINUTES.sub("min", text)) // 1000
         )
     except NotAQuantity:
         seconds = 0
     if not seconds:
-        raise UsageError(f"{option}: write a time with its unit, such as 90s, 10m, 24h or 7d")
+        raise UsageError(
+            f"{option}: invalid duration; write a time with its unit, such as 90s, 10m, 24h or 7d",
+            code="invalid-duration",
+        )
     return seconds

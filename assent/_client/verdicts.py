@@ -1,12 +1,32 @@
-"""What a client tells of the nodes' verdicts, and which error a request that did not end in a signature is."""
+"""Track the nodes' verdicts on a request, report them, and explain a request that was not signed."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Protocol
 
-from assent._client.signing_events import NodeReported, NumberNeeded, RemedyKnown
-from assent.events import Progress
+from msgspec import Struct, to_builtins
+
+from assent._client.signing_events import (
+    ABSENCES,
+    APPROVER_CODES,
+    ApprovalAwaited,
+    ApprovalGiven,
+    ClockWrong,
+    NodeAbsent,
+    NodeApproved,
+    NodeDelays,
+    NodeIncompatible,
+    NodeMisbehaved,
+    NodeRefused,
+    NodesAwaited,
+    NumberNeeded,
+    RemedyKnown,
+    RequestIdentified,
+    approval_advice,
+    with_codes,
+)
+from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.machine.clocks_apart import apart_words
@@ -19,235 +39,289 @@ from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
 
-__all__ = ["Verdicts", "decided", "outcome_error", "send_used", "report_news"]
+__all__ = ["NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "send_used"]
 
-_SAID = {
+_DECISIONS = {
     Decision.APPROVE: "approves",
     Decision.ASK: "asks its owner",
     Decision.WAIT: "waits",
     Decision.REFUSE: "refuses",
 }
 
-
-_UNPROVEN = (
-    "rollback-unproven: since its restart too few peers told that node that its records are the newest; start the "
-    "others, or end the wait there (assent quarantine end), at the price of used-up budgets; an anchor avoids it"
-)
-
-_CLOCKS_FIRST = "rollback-unproven: that node goes on by itself once the clocks are right"
-
-_SAY_USED = {
+_GAP_COMMANDS = {
     "foreign-input": "assent address --used N",
     "input-beyond-gap": "assent address --used N",
     "change-beyond-gap": "assent address --used-change N",
 }
-"""What says that so many addresses were used, by the code of a coin or of change that is further ahead."""
+"""The command that extends the address search, by the code of an input or change output beyond the gap limit."""
 
-_WAYS_OUT = {
-    UNPROVEN: _UNPROVEN,
+_REMEDIES = {
+    UNPROVEN: "rollback-unproven: that node restarted, and too few peers have confirmed that its records are current; "
+    "start the other nodes, or run `assent quarantine end` on it, which counts its budgets as used up "
+    "(an anchor avoids this wait)",
     **{
-        code: f"{code}: if it is this wallet's, that machine has not heard that so many addresses are used: a node's "
-        f"owner says it ({way}), and coordinators follow the nodes; one of the first release looks 1,000 addresses "
-        "ahead, and needs this program for more"
-        for code, way in _SAY_USED.items()
+        code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
+        "on the nodes, and the coordinators will follow (software of the first release searches only 1,000 addresses "
+        "ahead, and must be upgraded)"
+        for code, command in _GAP_COMMANDS.items()
     },
-    NONCES_USED: "cosigner-nonces-used: the nodes signed another request with these nonces of whoever signs last; "
-    "its file is with the client that asked. To begin anew: assent psbt export, and let the other side commit again",
+    NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
+    "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
+    "add new nonces",
 }
-"""What helps, by the code of a node that does not approve and whose owner cannot change that by a yes."""
+"""Advice by verdict code, for problems that an owner's approval cannot solve."""
 
-_AWAY = {
-    "unreachable": "cannot be reached",
-    "version-mismatch": "runs another version",
-    "not-asked": "not asked, as the others are enough",
-}
-"""How a node stands that has said nothing."""
-
-_PEOPLE = {"policy-ask-people", "policy-ask-distinct"}
+_CLOCK_REMEDY = "rollback-unproven: that node continues by itself once the clocks are correct"
 
 
-class _Seen(Protocol):
-    """A request whose nodes have spoken, or not."""
-
+class _HasNodes(Protocol):
     @property
     def nodes(self) -> dict[bytes, NodeView]:
-        """By identity key."""
+        """What is known of each node, by its identity key."""
+
+
+class NodeVerdict(Struct, frozen=True):
+    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict."""
+
+    node: str
+    reach: str
+    decision: str | None
+    codes: tuple[str, ...]
 
 
 class Verdicts:
-    """Each node's newest word: a verdict only with its own signature, its reach as the coordinator says."""
+    """The latest state of each node in one request, and which of it has been reported.
+
+    A verdict carries its node's signature. Reachability is only the coordinator's claim.
+    """
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
-        self._told: dict[bytes, str] = {}
         self._nodes: dict[bytes, NodeView] = {}
-        self._helped: set[str] = set()
-        self._has_asked = False
+        self._statuses: dict[bytes, str] = {}
+        self._held_up: set[str] = set()
+        self._reported: set[Event] = set()
 
-    def news(self, view: _Seen) -> list[str]:
-        """What has changed since the last call, a line each."""
-        self._nodes = view.nodes
-        lines = []
-        for node, seen in view.nodes.items():
-            said = _said(seen)
-            if said and self._told.get(node) != said:
-                self._told[node] = said
-                lines.append(f"{self._roster.name_of(node)}: {said}")
-        return lines
+    def news(self, view: _HasNodes) -> list[str]:
+        """Update from `view`, and return a line for each node whose status changed since the last update."""
+        return [f"{name}: {_status(node)}" for name, node in self._update(view)]
+
+    def events(self, view: SigningView) -> list[Event]:
+        """Update from `view`, and return an event for everything that changed since the last update."""
+        request_id, changed = view.subject.request_id, self._update(view)
+        events = [self._node_event(name, node, request_id) for name, node in changed]
+        codes = {
+            code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
+        }
+        before = [RequestIdentified(request_id)] if self._held_up else []
+        after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies()]
+        # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
+        if ASK_NUMBER in codes or (ASK in codes and self.names(Decision.ASK)):
+            after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
+        return [*self._unreported(before), *events, *self._unreported(after)]
+
+    def missing_nodes(self, view: SigningView) -> list[Event]:
+        """Return an event, once, if the open request cannot be signed until an unreachable node connects."""
+        away = self.reached("unreachable")
+        if not away or not view.open:
+            return []
+        usable = sum(node.reach != "unreachable" and not node.refuses for node in self._nodes.values())
+        return self._unreported([NodesAwaited(tuple(away))] if usable < view.subject.route.approvals else [])
+
+    def names(self, *decisions: Decision) -> list[str]:
+        """Return the names of the nodes that made one of these decisions."""
+        return [name for name, _ in self._deciding(decisions)]
 
     def named(self, *decisions: Decision) -> list[str]:
-        """The nodes that decided so, with the codes."""
-        return [
-            f"{self._roster.name_of(node)}{_codes(seen)}"
-            for node, seen in self._nodes.items()
-            if seen.verdict is not None and seen.verdict.decision in decisions
-        ]
+        """Return `name (codes)` for each node that made one of these decisions."""
+        return [with_codes(name, codes) for name, codes in self._deciding(decisions)]
 
-    def ways_out(self) -> list[str]:
-        """What helps where it is not a node's owner who is waited for."""
+    def approval_advice(self, request_id: bytes) -> list[str]:
+        """Return, for each node that asks for an approval, who must run which command."""
+        return [approval_advice(name, codes, request_id) for name, codes in self._deciding([Decision.ASK])]
+
+    def remedies(self) -> list[str]:
+        """Return advice for the problems that no owner's approval can solve."""
         codes = {
-            code for seen in self._nodes.values() if seen.verdict is not None for code in seen.verdict.codes
+            code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
-        ways = _WAYS_OUT | ({UNPROVEN: _CLOCKS_FIRST} if self.wrong_clocks() else {})
-        return [way for code, way in ways.items() if code in codes]
-
-    def new_ways_out(self) -> list[str]:
-        """Those that were not told yet."""
-        ways = [way for way in self.ways_out() if way not in self._helped]
-        self._helped.update(ways)
-        return ways
-
-    def first_asks_owner(self) -> bool:
-        """True once: when a node is first seen to ask its owner."""
-        if self._has_asked:
-            return False
-        said = [seen.verdict for seen in self._nodes.values() if seen.verdict is not None]
-        self._has_asked = any(one.decision is Decision.ASK and ASK in one.codes for one in said)
-        return self._has_asked
+        remedies = _REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
+        return [remedy for code, remedy in remedies.items() if code in codes]
 
     def reached(self, *reaches: str) -> list[str]:
-        """The nodes that stand so."""
-        return [self._roster.name_of(node) for node, seen in self._nodes.items() if seen.reach in reaches]
+        """Return the names of the nodes whose reachability is one of these."""
+        return [self._roster.name_of(key) for key, node in self._nodes.items() if node.reach in reaches]
 
     def wrong_clocks(self) -> list[str]:
-        """The nodes that are there, and are not heard because of their clocks."""
+        """Return a line for each online node whose messages are ignored because its clock is wrong."""
         return [
-            f"{self._roster.name_of(node)}: {said}"
-            for node, seen in self._nodes.items()
-            if (said := _clock(seen)) and seen.verdict is None
+            f"{self._roster.name_of(key)}: {problem}"
+            for key, node in self._nodes.items()
+            if (problem := _clock_problem(node)) and node.verdict is None
         ]
 
     def willing(self) -> int:
-        """How many can be reached and have not refused: as many as could sign, once asked and answered."""
+        """Return how many online nodes have answered without refusing."""
         return sum(
-            seen.reach == "online" and seen.verdict is not None and not seen.refuses
-            for seen in self._nodes.values()
+            node.reach == "online" and node.verdict is not None and not node.refuses
+            for node in self._nodes.values()
+        )
+
+    def summary(self) -> tuple[NodeVerdict, ...]:
+        """Return the latest state of each node."""
+        return tuple(
+            NodeVerdict(
+                self._roster.name_of(key),
+                node.reach,
+                None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
+                () if node.verdict is None else tuple(node.verdict.codes),
+            )
+            for key, node in self._nodes.items()
         )
 
     def facts(self) -> list[dict[str, object]]:
-        """The same for `--json`."""
+        """Return `summary` as JSON objects."""
+        return [to_builtins(verdict) for verdict in self.summary()]
+
+    def _update(self, view: _HasNodes) -> list[tuple[str, NodeView]]:
+        self._nodes = view.nodes
+        changed = []
+        for key, node in view.nodes.items():
+            status = _status(node)
+            if status and self._statuses.get(key) != status:
+                self._statuses[key] = status
+                changed.append((self._roster.name_of(key), node))
+        return changed
+
+    def _node_event(self, name: str, node: NodeView, request_id: bytes) -> Event:
+        if node.reach == "misbehaved":
+            return NodeMisbehaved(name)
+        if node.verdict is None:
+            if off_ms := node.clock_off_ms(now().wall_ms):
+                return ClockWrong(name, off_ms)
+            return (NodeIncompatible if node.reach == "version-mismatch" else NodeAbsent)(name, node.reach)
+        decision, codes = node.verdict.decision, tuple(node.verdict.codes)
+        if decision is Decision.APPROVE:
+            return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
+        if decision is Decision.REFUSE:
+            return NodeRefused(name, codes)
+        self._held_up.add(name)
+        return (ApprovalAwaited if decision is Decision.ASK else NodeDelays)(name, codes, request_id)
+
+    def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
         return [
-            {
-                "node": self._roster.name_of(node),
-                "reach": seen.reach,
-                "decision": None if seen.verdict is None else Decision(seen.verdict.decision).name.lower(),
-                "codes": [] if seen.verdict is None else list(seen.verdict.codes),
-            }
-            for node, seen in self._nodes.items()
+            (self._roster.name_of(key), tuple(node.verdict.codes))
+            for key, node in self._nodes.items()
+            if node.verdict is not None and node.verdict.decision in decisions
         ]
+
+    def _unreported(self, events: Collection[Event]) -> list[Event]:
+        new = [event for event in events if event not in self._reported]
+        self._reported.update(new)
+        return new
 
 
 def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> None:
-    """Report what has changed since the last call: verdicts, the number that an owner must type, and remedies."""
-    for told in verdicts.news(view):
-        node, _, status = told.partition(": ")
-        progress(NodeReported(node, status))
-        if ASK_NUMBER in told:
-            progress(NumberNeeded(view.subject.request_id, is_certain=True))
-    # A node names the number only after an approval without it, but `assent approve` prompts for it before that.
-    if verdicts.first_asks_owner():
-        progress(NumberNeeded(view.subject.request_id, is_certain=False))
-    for remedy in verdicts.new_ways_out():
-        progress(RemedyKnown(remedy))
+    """Report everything about a request that changed since the last call."""
+    for event in verdicts.events(view):
+        progress(event)
 
 
 def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool) -> ClusterError:
-    """Why there is no signature (yet), as the error whose exit code says so; `silence` says why nobody is heard."""
-    again = "; ".join([*verdicts.ways_out(), "give the same command again to go on"])
-    refusing = verdicts.named(Decision.REFUSE)
-    misbehaved = verdicts.reached("misbehaved")
-    if view.state == Told.REFUSED:
-        return Refused(f"refused by {', '.join(refusing) or 'too many nodes'}{_helps(view)}")
-    if view.state == Told.REJECTED:
-        ways = "".join(f"; {_WAYS_OUT[code]}" for code in view.codes if code in _WAYS_OUT)
-        return Refused(
-            f"the coordinator did not take the request ({', '.join(view.codes) or 'no code'}){ways}"
-        )
-    if view.state == Told.EXPIRED:
-        return NoQuorum("the request expired before enough nodes had approved; ask anew")
-    if view.state == Told.CLOSED:
-        return NoQuorum(f"the request was given up ({', '.join(view.codes) or 'no code'}); ask anew")
-    if misbehaved:
+    """Return the error that explains why a request has no signature.
+
+    Args:
+        silence: the message to use if nothing was received at all.
+        heard: whether the coordinator has answered.
+    """
+    if (error := _ended_error(view, verdicts)) is not None:
+        return error
+    if misbehaved := verdicts.reached("misbehaved"):
         return Misbehaviour(
-            f"{', '.join(misbehaved)} misbehaved (an invalid partial signature), and there is no quorum"
+            f"{', '.join(misbehaved)} misbehaved by sending an invalid partial signature, and the other nodes are "
+            "too few to sign",
+            code="invalid-partial-signature",
         )
     if not heard and not view.nodes:
-        return PeerError(silence)
+        return PeerError(silence, code="coordinator-silent")
     asking = verdicts.named(Decision.ASK, Decision.WAIT)
-    away = verdicts.reached("unreachable", "version-mismatch")
+    approvals = verdicts.approval_advice(view.subject.request_id)
+    advice = "; ".join([*approvals, *verdicts.remedies(), "run the same command again to resume"])
     if asking and verdicts.willing() >= view.subject.route.approvals:
-        return Waiting(f"waiting for {', '.join(asking)}; {again}")
-    parts = (
-        ("refused by ", refusing),
+        return Waiting(f"waiting for {', '.join(asking)}; {advice}", code="awaiting-approval")
+    groups = (
+        ("refused by ", verdicts.named(Decision.REFUSE)),
         ("waiting for ", asking),
-        ("cannot reach ", away),
+        ("cannot reach ", verdicts.reached("unreachable", "version-mismatch")),
         ("", verdicts.wrong_clocks()),
     )
-    why = "; ".join(said + ", ".join(who) for said, who in parts if who) or "no signature in time"
-    return NoQuorum(f"no quorum: {why}; {again}")
+    reasons = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
+    return NoQuorum(f"no quorum: {reasons}; {advice}")
+
+
+def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
+    codes = ", ".join(view.codes) or "no code"
+    match view.state:
+        case Told.REFUSED:
+            refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
+            return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
+        case Told.REJECTED:
+            remedies = "".join(f"; {_REMEDIES[code]}" for code in view.codes if code in _REMEDIES)
+            return Refused(
+                f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
+            )
+        case Told.EXPIRED:
+            return NoQuorum(
+                "the request expired before enough nodes approved; run the command again",
+                code="request-expired",
+            )
+        case Told.CLOSED:
+            return NoQuorum(
+                f"the request was closed without a signature ({codes}); run the command again",
+                code="request-closed",
+            )
+        case _:
+            return None
 
 
 def send_used(code: str) -> str:
-    """What helps where a coin or change is further ahead than this device looks; nothing for other codes."""
-    return f"; if so many addresses were used, say so: {_SAY_USED[code]}" if code in _SAY_USED else ""
-
-
-def _helps(view: SigningView) -> str:
-    """The commands that help where policies refuse: one says why, another allows a payee whom they do not know."""
-    verdicts = [seen.verdict for seen in view.nodes.values() if seen.verdict is not None and seen.refuses]
-    codes = {code for verdict in verdicts for code in verdict.codes if code.startswith("policy-")}
-    if not codes:
+    """Return advice to append to an error whose code means an address beyond the gap limit; otherwise ""."""
+    if code not in _GAP_COMMANDS:
         return ""
-    why = f"; each of them says why: assent explain {view.subject.request_id.hex()[:16]}"
-    payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
-    if "policy-destination" not in codes or not payees:
-        return why
-    payee = payees[0] if len(payees) == 1 else "ADDRESS"
-    return f"{why}; and there its owner allows the payee: assent policy allow {payee} --name WHO"
-
-
-def _said(seen: NodeView) -> str:
-    if seen.reach == "misbehaved":
-        return "MISBEHAVED (an invalid partial signature), as the coordinator says"
-    if seen.verdict is not None:
-        return decided(seen.verdict.decision, seen.verdict.codes) + _codes(seen)
-    if said := _clock(seen):
-        return said
-    return _AWAY.get(seen.reach, "")
-
-
-def _clock(seen: NodeView) -> str:
-    off_ms = seen.clock_off_ms(now().wall_ms)
-    return f"its clock is {apart_words(off_ms)}: set it there" if off_ms else ""
+    return f"; if the wallet has used that many addresses, run `{_GAP_COMMANDS[code]}`"
 
 
 def decided(decision: Decision, codes: Collection[str]) -> str:
-    """What a node decided, in words; asking, whom it asks."""
-    if decision is not Decision.ASK or not _PEOPLE & set(codes):
-        return _SAID[Decision(decision)]
-    alone = set(codes) <= _PEOPLE
-    return "waits for people of the roster" if alone else "asks its owner, and people of the roster"
+    """Describe a node's decision, including whom it asks."""
+    if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
+        return _DECISIONS[Decision(decision)]
+    return "asks the approvers" if set(codes) <= APPROVER_CODES else "asks its owner and the approvers"
 
 
-def _codes(seen: NodeView) -> str:
-    return f" ({', '.join(seen.verdict.codes)})" if seen.verdict is not None and seen.verdict.codes else ""
+def _policy_advice(view: SigningView) -> str:
+    """Return the commands that explain a policy's refusal and that allow an unknown payee."""
+    refusals = [node.verdict for node in view.nodes.values() if node.verdict is not None and node.refuses]
+    codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
+    if not codes:
+        return ""
+    explain = (
+        f"; for the reason, run `assent explain {view.subject.request_id.hex()[:16]}` on a node that refused"
+    )
+    payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
+    if "policy-destination" not in codes or not payees:
+        return explain
+    payee = payees[0] if len(payees) == 1 else "ADDRESS"
+    return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO`"
+
+
+def _status(node: NodeView) -> str:
+    if node.reach == "misbehaved":
+        return "MISBEHAVED (an invalid partial signature), according to the coordinator"
+    if node.verdict is not None:
+        return with_codes(decided(node.verdict.decision, node.verdict.codes), node.verdict.codes)
+    return _clock_problem(node) or ABSENCES.get(node.reach, "")
+
+
+def _clock_problem(node: NodeView) -> str:
+    off_ms = node.clock_off_ms(now().wall_ms)
+    return f"its clock is {apart_words(off_ms)}; correct it on that device" if off_ms else ""

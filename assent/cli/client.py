@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from assent._client.records import book_of
@@ -10,19 +10,24 @@ from assent._client.session import ClientSession
 from assent.cli.call import Call
 from cluster.keys.seed import LineKeys
 from cluster.process.lending import lent_keys
-from cluster.process.party import opened
+from cluster.process.party import Party, opened
 
 __all__ = ["as_client"]
 
 
 @contextmanager
-def as_client(call: Call, *, pays: bool = False) -> Iterator[ClientSession]:
+def as_client(
+    call: Call, *, pays: bool = False, before_unlock: Callable[[Party], None] | None = None
+) -> Iterator[ClientSession]:
     """Lock the client's data directory and unseal its keys. The lock is released during a prompt.
 
-    With `pays`, a terminal that `assent unlock` has unlocked needs no passphrase.
+    With `pays`, a terminal that `assent unlock` has unlocked needs no passphrase. `before_unlock` can raise an error
+    before the prompt; a command that always needs a coordinator passes `require_coordinator`.
     """
     with opened(call.locate("client"), "client") as party:
         party.need_roster()
+        if before_unlock is not None:
+            before_unlock(party)
         keys: LineKeys | None = None
         if call.passphrase.asks:
             party.leave()

@@ -97,8 +97,8 @@ COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.it
 
 INTERNAL = {
     "wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices",
-    "serve-phones": "assent.phone.serving:serve_phones",
-    "carry-payment": "assent.phone.serving:carry_payment",
+    "serve-phones": "assent.cli.phone_service:serve_phones",
+    "carry-payment": "assent.cli.phone_service:carry_payment",
 }
 """Hidden commands, with which the program starts its own subprocesses."""
 

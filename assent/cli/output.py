@@ -61,9 +61,12 @@ class Output:
 
 def report_error(output: Output, error: ClusterError) -> int:
     """Print an error as one line, and as JSON if no result was printed yet. Return its exit code."""
-    output.talk(f"assent: {error}", Level.WARNING if isinstance(error, Waiting) else Level.REFUSAL)
+    from assent.cli.hints import with_hint
+
+    text = with_hint(error)
+    output.talk(f"assent: {text}", Level.WARNING if isinstance(error, Waiting) else Level.REFUSAL)
     if output.as_json and not output.given:
-        facts = {"kind": type(error).__name__, "code": error.code, "text": str(error)}
+        facts = {"kind": type(error).__name__, "code": error.code, "text": text}
         with suppress(OSError):  # stdout may be what failed
             output.give({"error": {**facts, "exit_code": error.exit_code}}, "")
     return error.exit_code

@@ -1,57 +1,73 @@
-"""`assent pay`: choose coins, have the nodes sign, send it, and follow it into a block."""
+"""`assent pay`: pay to addresses or to a Lightning invoice."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 import click
 
-from assent._client.coin_selection import drafted
-from assent._client.fees import check_dust, rate_of, terms_of
-from assent._client.lightning.payment import InvoicePayment
-from assent._client.payees import payees_in, payees_of
-from assent._client.payment import begin, settle
-from assent._client.records import wallet_of
-from assent._client.restore import store
-from assent._client.session import ClientSession
-from assent._client.state import Known, SyncedWallet, synced_wallet
-from assent._client.values import duration_s
+from assent._client import transfer as on_chain
+from assent._client.coordinator import is_hosted_coordinator_stopped, require_coordinator
+from assent._client.fees import Fee
+from assent._client.lightning.invoices import parse_invoice
+from assent._client.lightning.payment import InvoicePayment, pay_invoice, preview_invoice
+from assent._client.payees import parse_payees, read_batch
+from assent._client.records import book_of, wallet_of
+from assent._client.state import Known, client_wallet
+from assent._client.transfer import Transfer
+from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.lightning.invoice import invoice_of
-from assent.cli.money.dry_run import show
+from assent.cli.lightning.swap_view import swap_facts
+from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
+from assent.cli.money.results import payment_printer, print_preview
 from cluster.errors import UsageError
-from cluster.walletdb.payments import PendingPayment, State, paying
+from cluster.process.party import Party
+from cluster.walletdb.database import WalletDb
+from cluster.walletdb.labels import Labels
+from cluster.walletdb.payments import Payments
+from taproot import Network, OutPoint, Payment
 from taproot.invoices import is_lightning
 
 __all__ = ["pay"]
+
+_ReadTransfer = Callable[[Network, Labels], Transfer]
 
 
 @click.command()
 @common
 @passphrase_options
-@click.argument("payees", nargs=-1, metavar="WHO AMOUNT ...")
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@click.argument("payees", nargs=-1, metavar="PAYEE AMOUNT ...")
+@wallet_option
 @click.option(
-    "--batch", type=click.Path(path_type=Path), help="A CSV file with the columns address and amount."
+    "--batch",
+    type=click.Path(path_type=Path),
+    help="CSV file of payments, with the columns address and amount.",
 )
-@click.option("--fee", default="", help="The fee rate, such as 3sat/vB.")
+@fee_options(within=6)
 @click.option(
-    "--within", type=click.IntRange(1, 1008), default=6, show_default=True, help="In so many blocks."
+    "--all", "everything", is_flag=True, help="Send all spendable funds to one PAYEE; give no AMOUNT."
 )
-@click.option("--all", "everything", is_flag=True, help="All that there is, to one payee; without an AMOUNT.")
-@click.option("--coins", default="", help="From these coins only: TXID:INDEX, with commas.")
-@click.option("--leaf", default="", help="The recovery leaf by which to spend (default: the ordinary way).")
+@click.option("--coins", default="", metavar="TXID:INDEX,...", help="Spend exactly these UTXOs.")
 @click.option(
-    "--provider", default="", metavar="URL", help="Who swaps coins for an invoice (default: the last one)."
+    "--leaf", default="", metavar="NAME", help="Spend by this recovery leaf instead of the usual keys."
 )
-@click.option("--offline", is_flag=True, help="A device without network is to sign: let it wait for 7 days.")
-@click.option("--dry-run", is_flag=True, help="Show the payment, and what each node would say of it.")
-@click.option("--again", is_flag=True, help="Pay once more what is on its way already.")
 @click.option(
-    "--wait", default="10m", show_default=True, help="How long to follow it; the same command goes on."
+    "--provider",
+    default="",
+    metavar="URL",
+    help="Swap provider for a Lightning invoice (default: the last one used).",
 )
+@click.option("--offline", is_flag=True, help="Keep the request open for 7 days, for an air-gapped signer.")
+@click.option(
+    "--dry-run", is_flag=True, help="Show the payment and how each node would decide, without paying."
+)
+@click.option(
+    "--again", is_flag=True, help="Pay a second time, although the same payment is still unconfirmed."
+)
+@wait_option
 def pay(
     call: Call,
     *,
@@ -69,82 +85,81 @@ def pay(
     again: bool,
     wait: str,
 ) -> None:
-    """Pay WHO (an address, a bitcoin: URI, or a name that you gave one) an AMOUNT; several pairs at once.
+    """Pay to one or more addresses, or pay a Lightning invoice.
 
-    A Lightning invoice stands alone, without an AMOUNT.
+    PAYEE is an address, a bitcoin: URI, or a name given with `assent label`. AMOUNT needs its unit, BTC or sat. Give a
+    Lightning invoice alone, without an AMOUNT.
 
-    The nodes judge it, each by its policy. After an interruption the same command goes on with the same payment.
+    Each node checks the payment against its own policy. If the command is interrupted, run it again: it resumes the
+    same payment and does not pay twice.
+
+    \b
+    Examples:
+      assent pay bc1q... 0.005 BTC
+      assent pay alice 5,000 sat bob 20,000 sat --fee 3sat/vB
+      assent pay lnbc1... --provider https://swaps.example
     """
-    wait_s = duration_s(wait, "--wait")
-    is_invoice = bool(provider) or any(map(is_lightning, payees))
-    if is_invoice and (len(payees) != 1 or batch or everything or leaf or again or offline):
-        raise UsageError(
-            "an invoice is paid alone, and once: without an amount, --batch, --all, --leaf, --offline or --again"
-        )
-    with as_client(call, pays=True) as client:
-        known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
-            found.book.prepare_payment(found.next_change())
-            if is_invoice:
-                invoice = invoice_of(payees[0], known.wallet.public.network)
-                store(client, found)
-                job = InvoicePayment(
-                    client, found, invoice, lambda: rate_of(found, fee, within), provider, coins
-                )
-                job.try_out(call.output) if dry_run else job.pay(wait_s, call.output)
-                return
-            wish = _Wish(payees, batch, fee, within, everything, coins, leaf, offline, dry_run, again)
-            _pay_on_chain(call, client, found, known, wish, wait_s)
+    wait_s, wanted_fee = duration_s(wait, "--wait"), fee_of(fee, within)
+    inputs = {coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip()}
+    if provider or any(map(is_lightning, payees)):
+        if len(payees) != 1 or batch or everything or leaf or again or offline:
+            raise UsageError(
+                "give a Lightning invoice alone, without an amount, --batch, --all, --leaf, --offline or --again",
+                code="invoice-not-alone",
+            )
+        _pay_invoice(call, wallet, payees[0], wanted_fee, provider, inputs, wait_s, dry_run=dry_run)
+        return
+
+    @cache
+    def batch_outputs(network: Network) -> list[Payment]:
+        return (
+            [] if batch is None else list(read_batch(batch, network))
+        )  # it may be a pipe, so read it only once
+
+    def read_transfer(network: Network, labels: Labels) -> Transfer:
+        outputs = [*parse_payees(payees, network, labels, amounts=not everything), *batch_outputs(network)]
+        return Transfer(outputs, wanted_fee, everything, inputs, leaf, offline, again)
+
+    _pay_on_chain(call, wallet, read_transfer, wait_s, dry_run=dry_run)
 
 
-@dataclass(frozen=True, slots=True)
-class _Wish:
-    """What the command line says of a payment on the chain."""
-
-    payees: tuple[str, ...]
-    batch: Path | None
-    fee: str
-    within: int
-    everything: bool
-    coins: str
-    leaf: str
-    offline: bool
-    dry_run: bool
-    again: bool
-
-
-def _pay_on_chain(
-    call: Call, client: ClientSession, found: SyncedWallet, known: Known, wish: _Wish, wait_s: int
-) -> None:
-    network = known.wallet.public.network
-    typed = payees_of(wish.payees, network, found.labels, amounts=not wish.everything)
-    paid = [*typed, *(payees_in(wish.batch, network) if wish.batch is not None else ())]
-    if not paid or (wish.everything and len(paid) != 1):
-        raise UsageError("say whom to pay: WHO AMOUNT, or --all and one WHO")
-    check_dust(paid if not wish.everything else ())
-    meant = paying(paid, everything=wish.everything, leaf=wish.leaf)
-    store(client, found)
-    begun = found.payments.open(meant)
-    if begun is not None and not (wish.again and begun.state is State.SENT):
-        if wish.dry_run:
-            raise UsageError("this payment was begun already: without --dry-run it goes on")
-        found.payments.note_followed(begun)
-        _tell_again(call, begun)
-    else:
-        terms = terms_of(found, rate_of(found, wish.fee, wish.within), wish.leaf, offline=wish.offline)
-        once = "" if wish.again else meant
-        draft = drafted(found, terms, paid, wish.coins, once, everything=wish.everything)
-        if wish.dry_run:
-            show(client, found, draft, wish.leaf, call.output)
+def _pay_on_chain(call: Call, name: str, read_transfer: _ReadTransfer, wait_s: int, *, dry_run: bool) -> None:
+    def check_coordinator(party: Party) -> None:
+        if dry_run or not is_hosted_coordinator_stopped(party):
             return
-        begun = begin(client, found, meant, draft)
-    if wish.offline:
-        found.payments.note_offline(begun)
-    settle(client, found, begun, call.output, wait_s=wait_s)
+        known = Known.of(wallet_of(book_of(party), name)).wallet
+        with WalletDb.opened(party.datadir, known) as book:
+            if on_chain.is_first_attempt(
+                party, Payments(book), read_transfer(known.public.network, Labels(book))
+            ):
+                require_coordinator(party)
+
+    with (
+        as_client(call, pays=True, before_unlock=check_coordinator) as client,
+        client_wallet(client, name) as wallet,
+    ):
+        transfer = read_transfer(wallet.known.wallet.public.network, wallet.labels)
+        if dry_run:
+            print_preview(call.output, on_chain.preview(client, wallet, transfer))
+        else:
+            on_chain.pay(client, wallet, transfer, payment_printer(call.output), wait_s=wait_s)
 
 
-def _tell_again(call: Call, begun: PendingPayment) -> None:
-    if begun.state is State.SENT:
-        call.output.talk(f"this payment is on its way ({begun.txid[::-1].hex()}); --again pays a second time")
-    else:
-        call.output.talk("going on with the same payment")
+def _pay_invoice(
+    call: Call,
+    name: str,
+    text: str,
+    fee: Fee,
+    provider: str,
+    coins: set[OutPoint],
+    wait_s: int,
+    *,
+    dry_run: bool,
+) -> None:
+    with as_client(call, pays=True) as client, client_wallet(client, name) as wallet:
+        order = InvoicePayment(parse_invoice(text, wallet.known.wallet.public.network), fee, provider, coins)
+        if dry_run:
+            print_preview(call.output, preview_invoice(client, wallet, order))
+            return
+        swap = pay_invoice(client, wallet, order, wait_s)
+        call.output.give(swap_facts(swap), f"paid; the receipt (preimage): {swap.details.preimage}")

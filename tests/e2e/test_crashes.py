@@ -334,7 +334,7 @@ def test_without_a_quorum_the_request_expires_and_says_so(cluster: CrashCluster)
     process = cluster.begin_sign("w", psbt, "--expires", "4s")
     done = cluster.finish(process)
     assert done.code == 6, done
-    assert "expired before enough nodes had approved" in done.talk
+    assert done.facts["error"]["code"] == "request-expired"
     assert set(cluster.revive()) == {"phone", "offline"}
     time.sleep(2)
     kinds = [

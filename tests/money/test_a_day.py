@@ -175,7 +175,7 @@ def test_what_cannot_be_paid_is_said_and_loses_nothing(day: Day) -> None:
     day.node.__exit__()
     away = day("balance")
     assert (away["ready_sats"], away["online"]) == (held, False)
-    assert "no word from the chain" in str(day("pay", MINER, "1btc", fails=9))
+    assert "backend-unreachable" in str(day("pay", MINER, "1btc", fails=9))
 
 
 def test_a_rescue_finds_and_sends_everything_by_itself(day: Day) -> None:

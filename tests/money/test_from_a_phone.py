@@ -9,10 +9,9 @@ from worlds.paper_money import Pocket, a_home
 from worlds.phones import STRANGER as NOBODY
 from worlds.spends import STRANGER
 
-from assent._client.payment import carry, understood
-from assent.cli.call import Call
-from assent.cli.output import Output
-from assent.phone.wallet_service import PhoneWalletService, at_work
+from assent._client.payment import read_payment, sign_and_broadcast
+from assent.events import ignore
+from assent.phone.wallet_service import PhoneWalletService, open_wallet
 from chain.source import ChainFault
 from cluster.errors import (
     AuthenticationError,
@@ -38,6 +37,7 @@ from cluster.requests.phone_requests import (
     write_result,
 )
 from cluster.requests.subject import describe
+from cluster.storage.datadir import DataDir
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 
@@ -49,8 +49,10 @@ def home(tmp_path_factory):
 class Counter:
     def __init__(self, pocket):
         self.pocket, self.world = pocket, pocket.home.world
-        call = Call(Output(as_json=False), pocket.home.datadir.root.with_name("client"), None)
-        self.wallet_service = PhoneWalletService(call, self.world.keys["client"], self.world.roster)
+        datadir = DataDir(pocket.home.datadir.root.with_name("client"), "regtest")
+        self.wallet_service = PhoneWalletService(
+            ignore, datadir, self.world.keys["client"], self.world.roster
+        )
 
     def question(self, wish, who="node1"):
         identity = self.world.seats[who].identity if who else NOBODY
@@ -63,13 +65,15 @@ class Counter:
         return read_result(self.wallet_service.answer(question), question, self.world.roster, kind)[1]
 
     def carries(self):
-        with at_work(self.wallet_service.call, self.wallet_service.keys, self.pocket.wallet.wallet_id) as (
+        with open_wallet(
+            ignore, self.wallet_service.datadir, self.wallet_service.keys, self.pocket.wallet.wallet_id
+        ) as (
             client,
             found,
         ):
             for begun in found.payments.unfinished():
                 client.party.enter()
-                carry(client, found, begun, understood(client, found, begun.psbt, ""), 1)
+                sign_and_broadcast(client, found, begun, read_payment(client, found, begun.psbt, ""), 1)
 
 
 @pytest.fixture
@@ -106,7 +110,7 @@ def test_a_draft_is_void_once_a_command_began_a_payment(counter):
     counter.pocket("pay", MINER, "5_000sat", fails=Waiting.exit_code)
     with pytest.raises(Refused, match="has changed"):
         counter(Pay(drawn.token))
-    with pytest.raises(Refused, match="begun here already"):
+    with pytest.raises(Refused, match="already started on the first device"):
         counter(RENT)
 
 

@@ -41,7 +41,6 @@ def home(tmp_path_factory):
 def pocket(home, monkeypatch, capsys):
     made = Pocket(home, monkeypatch, capsys)
     made.earn(300_000, 300_000)
-    monkeypatch.setattr("assent.cli.sign.ask", made._ask)
     return made
 
 

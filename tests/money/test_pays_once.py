@@ -79,7 +79,7 @@ def test_a_node_that_refuses_and_passes_on_later(pocket: Pocket) -> None:
     pocket.node.pool.clear()
     pocket.node.lies = False
     pocket("pay", "--all", MINER, "--fee", "2sat/vB")  # it takes the coin of the first, too
-    assert "may still be mined" in str(pocket(*PAY, fails=9))
+    assert pocket(*PAY, fails=9)["error"]["code"] == "earlier-attempt-pending"
     pocket.node.confirm(first)
     assert pocket(*PAY)["txid"] == first.txid[::-1].hex()
     assert paid(pocket).count(30_000) == 1
@@ -239,7 +239,7 @@ def test_nothing_hangs_on_what_was_not_sent(pocket: Pocket) -> None:
 
 def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
     pocket.node.away = True
-    assert "no word from the chain" in str(pocket(*PAY, fails=9))
+    assert pocket(*PAY, fails=9)["error"]["code"] == "backend-unreachable"
     assert pocket.asked == 0
 
 

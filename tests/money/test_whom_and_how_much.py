@@ -37,7 +37,7 @@ def test_a_label_that_is_written_as_an_address_redirects_nothing(pocket: Pocket)
 def test_a_name_of_two_addresses_pays_nobody(pocket: Pocket) -> None:
     for index in (5, 6):
         pocket("label", pocket.wallet.public.address(WalletPath(0, index)), "bob")
-    assert "2 addresses have this name" in str(pocket("pay", "bob", "30_000sat", fails=2))
+    assert pocket("pay", "bob", "30_000sat", fails=2)["error"]["code"] == "ambiguous-payee"
 
 
 @pytest.mark.parametrize(
@@ -84,4 +84,4 @@ def test_a_node_that_hangs_up_is_no_bug(pocket: Pocket, monkeypatch: pytest.Monk
         raise ChainFault("paper: hung up")
 
     monkeypatch.setattr(pocket.node, "rate", hung_up)
-    assert "no word from the chain" in str(pocket("pay", MINER, "30_000sat", fails=9))
+    assert pocket("pay", MINER, "30_000sat", fails=9)["error"]["code"] == "backend-unreachable"

@@ -1,1 +1,1 @@
-"""Workflows that pay Lightning invoices by submarine swaps."""
+"""Pay Lightning invoices through submarine swaps."""

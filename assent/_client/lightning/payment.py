@@ -1,138 +1,161 @@
-"""`assent pay INVOICE`: offer, proof, lockup, and the receipt or the way back; from wherever it stands."""
+"""Pay a Lightning invoice: get an offer, fund the swap, then wait for the receipt or refund the coins."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Collection
+from dataclasses import dataclass, field
 
-from assent._client.coin_selection import drafted
-from assent._client.events import SpendPrepared
-from assent._client.fees import terms_of
-from assent._client.lightning.offers import check_payable, facts_of, offer_for
-from assent._client.lightning.refund import refunded
-from assent._client.lightning.status import POLL_S, provider_says, refresh_reports, what_next
-from assent._client.payment import begin, carry, understood
+from assent._client.coin_selection import draft_payment
+from assent._client.dry_run import Preview, preview_draft
+from assent._client.events import report_payment
+from assent._client.fees import Fee, choose_rate, terms_of
+from assent._client.lightning.events import ProviderReported, ReceiptAwaited
+from assent._client.lightning.offers import check_payable, check_same_invoice, offer_for
+from assent._client.lightning.refund import refund_coins
+from assent._client.lightning.status import POLL_S, next_step, provider_status, refresh_reports
+from assent._client.lightning.swaps import SwapInfo, swap_info
+from assent._client.payment import begin, read_payment, resume_or_draft, sign_and_broadcast
+from assent._client.restore import restore_payments
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from assent.cli.money.dry_run import show
-from assent.cli.output import Output
-from cluster.errors import PeerError, Refused, Waiting
-from cluster.walletdb.payments import PendingPayment, meant_by
+from cluster.errors import PeerError, Waiting
+from cluster.walletdb.payments import meant_by
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import Offered
-from taproot import Invoice, Payment
+from taproot import Invoice, OutPoint, Payment
 from taproot.choose import Draft
 
-__all__ = ["InvoicePayment"]
+__all__ = ["InvoicePayment", "pay_invoice", "preview_invoice"]
 
 _LOOK_EVERY_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class InvoicePayment:
-    """One invoice at one wallet; `rate` gives sat/kvB, and `coins` are those that a person named."""
+    """A Lightning payment as the user describes it.
 
-    client: ClientSession
-    found: SyncedWallet
+    Attributes:
+        provider: the URL of the swap provider; "" for the one that was used last.
+        coins: spend exactly these UTXOs. By default they are selected.
+    """
+
     invoice: Invoice
-    rate: Callable[[], int]
+    fee: Fee = field(default_factory=Fee)
     provider: str = ""
-    coins: str = ""
+    coins: Collection[OutPoint] = ()
 
-    def draft(self) -> Draft:
-        """The transaction that locks coins for a proven offer."""
-        found = self.found
-        one = offer_for(found, self.invoice, self.provider)
-        paid = [Payment(one.script, one.sats)]
-        return drafted(
-            found, terms_of(found, self.rate()), paid, self.coins, meant_by(self.invoice), everything=False
+    @property
+    def payment_key(self) -> str:
+        """The key under which the funding transaction is stored."""
+        return meant_by(self.invoice)
+
+    def draft(self, wallet: SyncedWallet) -> Draft:
+        """Get a verified offer and build the transaction that funds it. Only the offer is stored."""
+        offer = offer_for(wallet, self.invoice, self.provider)
+        terms = terms_of(wallet, choose_rate(wallet, self.fee))
+        return draft_payment(
+            wallet, terms, [Payment(offer.script, offer.sats)], self.payment_key, coins=self.coins
         )
 
-    def try_out(self, output: Output) -> None:
-        """Show what each node would say; only the offer is kept."""
-        show(self.client, self.found, self.draft(), "", output)
 
-    def pay(self, wait_s: float, output: Output) -> None:
-        """Go on until the receipt is there, or this long.
+def preview_invoice(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment) -> Preview:
+    """Ask the nodes how they would decide on paying an invoice. Only the provider's offer is stored."""
+    _prepare(client, wallet)
+    return preview_draft(client, wallet, order.draft(wallet))
 
-        Raises:
-            Waiting: the coins are locked, and no receipt is known yet.
-            PeerError: the provider never paid, and the coins are on their way back.
-        """
-        end, found = time.monotonic() + wait_s, self.found
-        known = found.swaps.of(self.invoice)
-        if any(one.preimage for one in known):
-            check_payable(found, self.invoice)
-        under_way = [
-            one for one in map(found.followed, known) if found.swaps.state(one) is not SwapState.OFFERED
-        ]
-        # One preimage opens every swap for the invoice: a claim of any of them outweighs a refund of another.
-        under_way.sort(key=lambda one: not (one.preimage or found.swaps.claims_without_receipt(one)))
-        one = under_way[0] if under_way else self._locked(wait_s)
-        self._check_same(one)
-        self.client.party.leave()
-        one = self._await_receipt(one, end, output)
-        output.give(facts_of(found, one), f"paid; the receipt (preimage): {one.preimage.hex()}")
 
-    def _await_receipt(self, one: Offered, end: float, output: Output) -> Offered:
-        """Follow the chain until it shows the preimage. The provider's status is shown, and ends nothing."""
-        found, talk = self.found, output.talk
-        if found.swaps.state(one) is SwapState.OFFERED:
-            talk(f"swap {one.id}: the provider pays once the coins are in a block")
-        max_age_s, last_shown = 0, ""
-        while not (one := found.followed(one)).preimage:
-            if found.swaps.claims_without_receipt(one):
-                raise Waiting(f"swap {one.id}: {what_next(found, one)}")
-            self._take_back(one, max(60, end - time.monotonic()))
-            refresh_reports(found, [one], max_age_s=max_age_s)
-            max_age_s, says = POLL_S, provider_says(found, one)
-            has_failed = found.swaps.report(one).says_failed
-            news = f"{says}; {what_next(found, one)}" if has_failed else says
-            if time.monotonic() >= end:
-                if has_failed:
-                    raise Waiting(f"swap {one.id}: {news}")
-                raise Waiting(
-                    f"swap {one.id}: no receipt yet; {f'{says}; ' if says else ''}the same command goes on, "
-                    f"and from block {one.swap.timeout:_} on it takes the coins back"
-                )
-            if says and says != last_shown:
-                talk(f"swap {one.id}: {news}")
-            last_shown = says
-            time.sleep(_LOOK_EVERY_S)
-            found.follow()
-        return one
+def pay_invoice(
+    client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float
+) -> SwapInfo:
+    """Pay an invoice, or resume its swap, and wait up to `wait_s` for the receipt.
 
-    def _locked(self, wait_s: float) -> Offered:
-        """The swap whose lockup is signed and sent."""
-        client, found, meant = self.client, self.found, meant_by(self.invoice)
-        begun: PendingPayment = found.payments.open(meant) or begin(client, found, meant, self.draft())
-        subject = understood(client, found, begun.psbt, "")
-        [one] = found.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
-        self._check_same(one)
-        client.progress(SpendPrepared(subject.spend))
-        carry(client, found, begun, subject, wait_s)
-        return one
+    Raises:
+        Waiting: the coins are locked, and there is no receipt yet.
+        PeerError: the provider never paid, and the coins are being refunded.
+    """
+    _prepare(client, wallet)
+    deadline, swaps = time.monotonic() + wait_s, wallet.swaps
+    stored = swaps.of(order.invoice)
+    if any(offer.preimage for offer in stored):
+        check_payable(wallet, order.invoice)
+    funded = [offer for offer in map(wallet.sync_swap, stored) if swaps.state(offer) is not SwapState.OFFERED]
+    # One preimage unlocks every swap of the invoice, so a claim of any of them outweighs a refund of another.
+    funded.sort(key=lambda offer: not (offer.preimage or swaps.claims_without_receipt(offer)))
+    offer = funded[0] if funded else _fund(client, wallet, order, wait_s)
+    check_same_invoice(offer, order.invoice)
+    client.party.leave()
+    return swap_info(wallet, _await_receipt(client, wallet, offer, order.fee, deadline))
 
-    def _check_same(self, one: Offered) -> None:
-        if one.swap.invoice != self.invoice:
-            raise Refused(
-                f"another invoice has the same payment hash (`assent swap show {one.id}`): ask for a new one"
-            )
 
-    def _take_back(self, one: Offered, wait_s: float) -> None:
-        found = self.found
-        if found.swaps.state(one) is SwapState.REFUNDED:
-            raise PeerError(
-                "the provider did not claim the coins, and they are back; to pay anew takes a new invoice"
-            )
-        if (
-            found.source is not None
-            and found.book.height >= one.swap.timeout
-            and (locked := found.swaps.locked(one))
-        ):
-            back = refunded(self.client, found, one, locked, self.rate, wait_s)
-            raise PeerError(
-                f"the provider did not claim the coins in time; do not pay again before `assent swap show {one.id}` "
-                f"says refunded; they come back by {back.txid_hex}"
-            )
+def _prepare(client: ClientSession, wallet: SyncedWallet) -> None:
+    wallet.book.prepare_payment(wallet.next_change())
+    restore_payments(client, wallet)
+
+
+def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float) -> Offered:
+    """Sign and broadcast the transaction that funds a swap for the invoice, and return that swap."""
+    key = order.payment_key
+    pending = begin(client, wallet, key, resume_or_draft(wallet, key, lambda: order.draft(wallet)))
+    subject = read_payment(client, wallet, pending.psbt, "")
+    [offer] = wallet.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
+    check_same_invoice(offer, order.invoice)
+    report_payment(client.progress, subject.spend)
+    sign_and_broadcast(client, wallet, pending, subject, wait_s)
+    return offer
+
+
+def _await_receipt(
+    client: ClientSession, wallet: SyncedWallet, offer: Offered, fee: Fee, deadline: float
+) -> Offered:
+    """Sync until the chain shows the preimage. The provider's status is reported, but never ends the wait."""
+    if wallet.swaps.state(offer) is SwapState.OFFERED:
+        client.progress(ReceiptAwaited(offer.id))
+    max_age_s, last_status = 0, ""
+    while not (offer := wallet.sync_swap(offer)).preimage:
+        if wallet.swaps.claims_without_receipt(offer):
+            raise Waiting(f"swap {offer.id}: {next_step(wallet, offer)}", code="claimed-without-receipt")
+        _refund_if_due(client, wallet, offer, fee, max(60, deadline - time.monotonic()))
+        refresh_reports(wallet, [offer], max_age_s=max_age_s)
+        max_age_s, status = POLL_S, provider_status(wallet, offer)
+        has_failed = wallet.swaps.report(offer).says_failed
+        report = ProviderReported(offer.id, status, next_step(wallet, offer) if has_failed else "")
+        if time.monotonic() >= deadline:
+            raise _no_receipt(offer, report)
+        if status and status != last_status:
+            client.progress(report)
+        last_status = status
+        time.sleep(_LOOK_EVERY_S)
+        wallet.sync()
+    return offer
+
+
+def _no_receipt(offer: Offered, report: ProviderReported) -> Waiting:
+    if report.next_step:
+        return Waiting(report.describe(), code="provider-failed")
+    status = f"{report.status}; " if report.status else ""
+    return Waiting(
+        f"swap {offer.id}: no receipt yet; {status}run the same command again to keep waiting, "
+        f"or from block {offer.swap.timeout:_} on to get a refund",
+        code="awaiting-receipt",
+    )
+
+
+def _refund_if_due(
+    client: ClientSession, wallet: SyncedWallet, offer: Offered, fee: Fee, wait_s: float
+) -> None:
+    """Raise PeerError if the swap is refunded, or if its timeout has passed; in that case refund it first."""
+    if wallet.swaps.state(offer) is SwapState.REFUNDED:
+        raise PeerError(
+            "the provider did not claim the coins, and they are back in the wallet; "
+            "to pay again, ask for a new invoice",
+            code="swap-refunded",
+        )
+    is_due = wallet.source is not None and wallet.book.height >= offer.swap.timeout
+    if is_due and (locked := wallet.swaps.locked(offer)):
+        refund = refund_coins(client, wallet, offer, locked, fee, wait_s)
+        raise PeerError(
+            f"the provider did not claim the coins in time; do not pay again until `assent swap show {offer.id}` "
+            f"shows refunded; the refund's txid is {refund.txid_hex}",
+            code="swap-refund-pending",
+        )

@@ -1,72 +1,148 @@
-"""The way back out of a swap: a quorum signs the refund leaf, to the wallet's own change."""
+"""Refund a swap: the nodes sign its refund leaf, which pays to the wallet's own change address."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from assent._client.events import Broadcast, SpendPrepared
-from assent._client.payment import understood
+from msgspec import Struct
+
+from assent._client.events import Broadcast, report_payment
+from assent._client.fees import Fee, choose_rate
+from assent._client.lightning.status import next_step
+from assent._client.payment import read_payment
 from assent._client.session import ClientSession
 from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
-from chain.source import ChainFault
-from cluster.errors import ChainError, Refused, UsageError
+from chain.source import ChainFault, Seen
+from cluster.errors import ChainError, Refused, UsageError, Waiting
 from cluster.walletdb.payments import ASKED_FOR_S
-from cluster.walletdb.swaps import Offered
+from cluster.walletdb.swaps import Offered, locked_by
 from taproot import CHANGE, OutPoint, SignedTransaction, WalletPath
 from taproot.build import build_refund
 from taproot.swap_fields import MOST_SWAPS
 
-__all__ = ["refunded"]
+__all__ = ["Refund", "refund_coins", "refund_swap"]
 
 
-def refunded(
+class Refund(Struct, frozen=True):
+    """A signed refund of the swap `id`. If `sent` is False, the user must broadcast `transaction` (hex)."""
+
+    id: str
+    txid: str
+    refund_height: int
+    sent: bool
+    transaction: str
+
+
+def refund_swap(
     client: ClientSession,
-    found: SyncedWallet,
-    one: Offered,
+    wallet: SyncedWallet,
+    swap_id: str,
+    lockups: Sequence[Seen],
+    fee: Fee,
+    wait_s: float,
+) -> Refund:
+    """Refund the coins of a swap that the provider did not claim.
+
+    Args:
+        lockups: the transactions that funded the swap. By default they are found on the chain.
+        fee: an explicit rate replaces an earlier refund.
+
+    Raises:
+        Waiting: the swap's timeout has not passed.
+    """
+    offer = wallet.sync_swap(wallet.swaps.named(swap_id))
+    coins, height = _refundable(wallet, offer, lockups), offer.swap.timeout
+    if wallet.source is not None and wallet.book.height < height:
+        raise Waiting(
+            f"the refund is valid from block {height:_}, and the newest block is {wallet.book.height:_}; "
+            f"run `assent swap refund {offer.id}` again then",
+            code="refund-locked",
+        )
+    if fee.rate_kvb is not None:
+        offer = replace(offer, refund=b"")
+    signed = refund_coins(client, wallet, offer, coins, fee, wait_s)
+    return Refund(offer.id, signed.txid_hex, height, wallet.source is not None, signed.tx.hex())
+
+
+def refund_coins(
+    client: ClientSession,
+    wallet: SyncedWallet,
+    offer: Offered,
     locked: Mapping[OutPoint, int],
-    rate: Callable[[], int],
+    fee: Fee,
     wait_s: float,
 ) -> SignedTransaction:
-    """Have these coins' refund signed, and send it where the chain is reached; `rate` gives sat/kvB for a new one.
+    """Have a refund of the `locked` coins signed, and broadcast it if the backend is reachable.
 
-    It stays out of the wallet's book until a block has it: until then the provider may still claim.
+    The wallet does not count the refund until it confirms, because the provider can still claim the coins.
     """
-    coins = dict(sorted(locked.items(), key=lambda coin: -coin[1])[:MOST_SWAPS])
-    psbt = one.refund
-    if (
-        not psbt
-        or {coin.outpoint for coin in understood(client, found, psbt, "").spend.inputs} != coins.keys()
-    ):
-        try:
-            psbt = build_refund(
-                found.known.wallet.public, one.swap, coins, WalletPath(CHANGE, found.next_change()), rate()
-            )
-        except ValueError as wrong:
-            raise UsageError(f"{wrong}: name a lower --fee") from None
-        found.swaps.keep_refund(one, psbt)
+    psbt = _refund_psbt(client, wallet, offer, locked, fee)
+    subject = read_payment(client, wallet, psbt, "")
+    report_payment(client.progress, subject.spend)
     try:
-        signed = _signed(client, found, psbt, wait_s)
+        signed = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=ASKED_FOR_S).final
     except Refused:
-        found.swaps.keep_refund(one, b"")
+        wallet.swaps.keep_refund(offer, b"")
         raise
-    if found.source is not None:
-        found.hang_up()  # owners may have taken long
-        found.follow()
-        try:
-            found.online().send(signed.tx)
-        except ChainFault as fault:
-            raise ChainError(
-                f"the refund is signed, but is not known to be on the network: {fault}; "
-                f"repeat the command, or raise the fee with `assent swap refund {one.id} --fee RATE`"
-            ) from None
-        client.progress(Broadcast(signed.txid_hex))
+    assert signed is not None  # a FROST wallet has no external co-signer
+    if wallet.source is not None:
+        _broadcast(wallet, offer, signed)
     return signed
 
 
-def _signed(client: ClientSession, found: SyncedWallet, psbt: bytes, wait_s: float) -> SignedTransaction:
-    subject = understood(client, found, psbt, "")
-    client.progress(SpendPrepared(subject.spend))
-    final = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=ASKED_FOR_S).final
-    assert final is not None  # a FROST wallet has no external co-signer
-    return final
+def _refund_psbt(
+    client: ClientSession, wallet: SyncedWallet, offer: Offered, locked: Mapping[OutPoint, int], fee: Fee
+) -> bytes:
+    """Return the stored refund if it spends the same coins, and otherwise build and store a new one."""
+    coins = dict(sorted(locked.items(), key=lambda coin: -coin[1])[:MOST_SWAPS])
+    if offer.refund:
+        inputs = read_payment(client, wallet, offer.refund, "").spend.inputs
+        if {coin.outpoint for coin in inputs} == coins.keys():
+            return offer.refund
+    change, rate_kvb = WalletPath(CHANGE, wallet.next_change()), choose_rate(wallet, fee)
+    try:
+        psbt = build_refund(wallet.known.wallet.public, offer.swap, coins, change, rate_kvb)
+    except ValueError as error:
+        raise UsageError(f"{error}; use a lower fee rate", code="refund-fee-too-high") from None
+    wallet.swaps.keep_refund(offer, psbt)
+    return psbt
+
+
+def _broadcast(wallet: SyncedWallet, offer: Offered, signed: SignedTransaction) -> None:
+    wallet.disconnect()  # the connection may have gone stale while the owners decided
+    wallet.sync()
+    try:
+        wallet.online().send(signed.tx)
+    except ChainFault as fault:
+        raise ChainError(
+            f"the refund is signed, but is not known to be on the network: {fault}; "
+            f"run `assent swap refund {offer.id}` to retry, with a higher fee rate if needed",
+            code="refund-not-broadcast",
+        ) from None
+    wallet.progress(Broadcast(signed.txid_hex))
+
+
+def _refundable(wallet: SyncedWallet, offer: Offered, lockups: Sequence[Seen]) -> dict[OutPoint, int]:
+    """Return the unspent coins of the swap with their amounts. Raise if there are none."""
+    if not all(locked_by(tx, offer) for tx in lockups):
+        raise UsageError(f"the given transaction locks nothing in swap {offer.id}", code="swap-not-funded")
+    spent = wallet.swaps.spent(offer)
+    given = {coin: sats for tx in lockups for coin, sats in locked_by(tx, offer).items() if coin not in spent}
+    if coins := given if lockups else wallet.swaps.locked(offer):
+        return coins
+    if wallet.source is None and not lockups:
+        raise ChainError(
+            f"cannot reach the chain backend to find the swap's coins: {wallet.trouble}",
+            code="lockup-unknown",
+        )
+    if wallet.swaps.claims_without_receipt(offer):
+        raise ChainError(
+            f"swap {offer.id} has nothing to refund: {next_step(wallet, offer)}",
+            code="claimed-without-receipt",
+        )
+    raise ChainError(
+        f"swap {offer.id} has no confirmed coins to refund; its state is {wallet.swaps.state(offer)}",
+        code="nothing-to-refund",
+    )

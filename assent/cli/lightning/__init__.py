@@ -1,1 +1,1 @@
-"""Paying Lightning invoices by submarine swaps: the whole job, and each of its steps."""
+"""Commands for Lightning invoices and the submarine swaps that pay them."""

@@ -1,196 +1,159 @@
-"""`assent swap`: the steps of paying an invoice, one by one."""
+"""`assent swap`: the individual steps of paying a Lightning invoice."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 
 import click
 
-from assent._client.fees import rate_of
-from assent._client.lightning.offers import every_swap, facts_of, lines_of, offer_for, state_of
-from assent._client.lightning.refund import refunded
-from assent._client.lightning.status import provider_says, refresh_reports, what_next
-from assent._client.records import wallet_of
-from assent._client.state import Known, SyncedWallet, synced_wallet
+from assent._client.coordinator import require_coordinator
+from assent._client.lightning.invoices import parse_invoice
+from assent._client.lightning.recovery import recover_swaps
+from assent._client.lightning.refund import refund_swap
+from assent._client.lightning.swaps import SwapInfo, get_offer, list_swaps, record_claim, show_swap
+from assent._client.state import client_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.known_wallet import known_wallet
-from assent.cli.lightning.invoice import invoice_of
-from assent.cli.lightning.swap_take import take
+from assent.cli.lightning.swap_view import list_entry, swap_facts, swap_lines
+from assent.cli.money.options import fee_of, wallet_option, watching
+from assent.events import Level
 from chain.source import Seen
-from cluster.errors import ChainError, UsageError, Waiting
+from cluster.errors import UsageError
 from cluster.settings.brought import read_brought
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import Offered, locked_by
-from policy.profile.wording import sats
-from taproot import OutPoint
 
 __all__ = ["swap"]
 
-_wallet = click.option("--wallet", default="", help="The wallet (only needed if there are several).")
-_id = click.argument("name", metavar="ID")
+_id_argument = click.argument("name", metavar="ID")
 
 
 @click.group()
 def swap() -> None:
-    """The steps of paying a Lightning invoice; `assent pay INVOICE` takes all of them."""
+    """Inspect and refund the submarine swaps that pay Lightning invoices.
 
-
-swap.add_command(take)
+    `assent pay INVOICE` runs all steps of a swap by itself.
+    """
 
 
 @swap.command()
 @common
-@_wallet
+@wallet_option
 @click.argument("text", metavar="INVOICE")
-@click.option(
-    "--provider", default="", metavar="URL", help="Who swaps (default: the one that was asked last)."
-)
+@click.option("--provider", default="", metavar="URL", help="Swap provider (default: the last one used).")
 def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
-    """Ask a provider what to lock for an invoice, prove its answer, and keep it.
+    """Get, verify and store a provider's offer to pay an invoice.
 
-    Any wallet that watches can then make the PSBT; `assent sign FILE --swap ID` adds the proof.
+    Any watch-only wallet can then build the PSBT that funds the swap. Sign it with `assent sign FILE --swap ID`.
     """
-    with _synced_wallet(call, wallet) as found:
-        _give(call, found, offer_for(found, invoice_of(text, found.known.wallet.public.network), provider))
+    with watching(call, wallet) as synced:
+        _print(call, get_offer(synced, parse_invoice(text, synced.known.wallet.public.network), provider))
 
 
 @swap.command("list")
 @common
-@_wallet
+@wallet_option
 def listed(call: Call, *, wallet: str) -> None:
-    """List the swaps of a wallet, the newest last."""
-    with _synced_wallet(call, wallet) as found:
-        known = every_swap(found)
-        refresh_reports(found, known)
-        lines = [line for one in known for line in _list_entry(found, one)]
-        call.output.give({"swaps": [facts_of(found, one) for one in known]}, "\n".join(lines) or "no swaps")
-
-
-def _list_entry(found: SyncedWallet, one: Offered) -> Iterator[str]:
-    swaps = found.swaps
-    yield f"{one.id}  {state_of(found, one):8}  {sats(one.sats)} for node:{one.swap.invoice.payee.hex()}" + (
-        f"  (coins can come back from block {one.swap.timeout:_} on)" if swaps.locked(one) else ""
-    )
-    if says := provider_says(found, one):
-        yield f"  {says}"
-    is_failed = swaps.state(one) is SwapState.LOCKED and swaps.report(one).says_failed
-    if is_failed or swaps.claims_without_receipt(one):
-        yield f"  {what_next(found, one)}"
+    """List the wallet's swaps, newest last."""
+    with watching(call, wallet) as synced:
+        swaps = list_swaps(synced)
+    lines = [line for info in swaps for line in list_entry(call.output, info)]
+    call.output.give({"swaps": [swap_facts(info) for info in swaps]}, "\n".join(lines) or "no swaps")
 
 
 @swap.command()
 @common
-@_wallet
-@_id
+@wallet_option
+@_id_argument
 def show(call: Call, *, wallet: str, name: str) -> None:
-    """Show one swap, with its receipt once it is paid."""
-    with _synced_wallet(call, wallet) as found:
-        one = found.followed(found.swaps.named(name))
-        refresh_reports(found, [one])
-        _give(call, found, one)
+    """Show one swap, with its receipt once the invoice is paid."""
+    with watching(call, wallet) as synced:
+        _print(call, show_swap(synced, name))
 
 
 @swap.command()
 @common
-@_wallet
-@_id
+@wallet_option
+@_id_argument
 @click.argument("tx")
 def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
-    """Find the preimage in the provider's claim (TX: hex, or a file), and keep it as the receipt."""
-    with _synced_wallet(call, wallet) as found:
-        one = found.swaps.named(name)
-        if not found.swaps.receive_claim(one, _transaction(tx)):
-            raise UsageError(
-                f"this transaction does not show the preimage of swap {one.id}: is it another's claim?"
-            )
-        _give(call, found, found.swaps.named(name))
+    """Store the receipt (preimage) from the provider's claim transaction.
+
+    TX is the whole transaction, as hex or in a file.
+    """
+    with watching(call, wallet) as synced:
+        _print(call, record_claim(synced, name, _read_transaction(tx)))
 
 
 @swap.command()
 @common
 @passphrase_options
-@_wallet
-@_id
+@wallet_option
+@_id_argument
 @click.option(
     "--lockup",
     "lockups",
     multiple=True,
     metavar="TX",
-    help="What locked the coins: hex, or a file (default: found on the chain).",
+    help="Transaction that funded the swap, as hex or in a file; repeatable (default: found on the chain).",
 )
 @click.option(
-    "--fee", default="", help="The fee rate, such as 3sat/vB; a higher one replaces an earlier refund."
+    "--fee",
+    default="",
+    metavar="RATE",
+    help="Fee rate, such as 3sat/vB. A higher one replaces an earlier refund.",
 )
-@click.option("--wait", default="10m", show_default=True, help="How long to wait for the nodes.")
+@click.option(
+    "--wait", default="10m", show_default=True, metavar="DURATION", help="How long to wait for the nodes."
+)
 def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee: str, wait: str) -> None:
-    """Take back what the provider did not claim; print the transaction, and send it where the chain is reached."""
-    wait_s, given = duration_s(wait, "--wait"), [_transaction(one) for one in lockups]
-    with as_client(call, pays=True) as client:
-        known = Known.of(wallet_of(client.book, wallet))
-        with synced_wallet(call.output.report, client.party.datadir, known, client.party) as found:
-            one = found.followed(found.swaps.named(name))
-            locked, height = _locked(found, one, given), one.swap.timeout
-            if found.source is not None and found.book.height < height:
-                raise Waiting(
-                    f"the coins can come back from block {height:_} on; the newest is {found.book.height:_}"
-                )
-            anew = replace(one, refund=b"") if fee else one
-            back = refunded(client, found, anew, locked, lambda: rate_of(found, fee, 6), wait_s)
-            is_sent = found.source is not None
-    if not is_sent:
-        call.output.talk(f"not sent: the network takes it from block {height:_} on")
-    facts = {"id": one.id, "txid": back.txid_hex, "refund_height": height, "sent": is_sent}
-    call.output.give({**facts, "transaction": back.tx.hex()}, back.tx.hex())
+    """Refund the coins of a swap that the provider did not claim.
 
-
-def _locked(found: SyncedWallet, one: Offered, given: list[Seen]) -> dict[OutPoint, int]:
-    if not all(locked_by(seen, one) for seen in given):
-        raise UsageError(f"--lockup: this transaction locks nothing in swap {one.id}")
-    spent = found.swaps.spent(one)
-    named = {
-        point: amount
-        for seen in given
-        for point, amount in locked_by(seen, one).items()
-        if point not in spent
-    }
-    locked = named if given else found.swaps.locked(one)
-    if not locked and found.source is None and not given:
-        raise ChainError(f"no word from the chain: {found.trouble}; --lockup and --fee do without it")
-    if not locked and found.swaps.claims_without_receipt(one):
-        raise ChainError(f"swap {one.id} has nothing to refund: {what_next(found, one)}")
-    if not locked:
-        raise ChainError(
-            f"no block has coins that are locked in swap {one.id}: it is {found.swaps.state(one)}"
+    The signed transaction is printed, and also broadcast if the chain backend is reachable.
+    """
+    wait_s, transactions = duration_s(wait, "--wait"), [_read_transaction(tx) for tx in lockups]
+    with as_client(call, pays=True) as client, client_wallet(client, wallet) as synced:
+        result = refund_swap(client, synced, name, transactions, fee_of(fee), wait_s)
+    if not result.sent:
+        call.output.talk(
+            f"not sent (no chain backend); broadcast it yourself from block {result.refund_height:_} on",
+            Level.WARNING,
         )
-    return locked
+    call.output.give(result, result.transaction)
 
 
-@contextmanager
-def _synced_wallet(call: Call, wallet: str) -> Iterator[SyncedWallet]:
-    datadir = call.locate("client")
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
-        yield found
-
-
-def _give(call: Call, found: SyncedWallet, one: Offered) -> None:
-    call.output.give(facts_of(found, one), "\n".join(lines_of(found, one)))
-
-
-def _transaction(typed: str) -> Seen:
-    data = (
-        read_brought(Path(typed), max_bytes=8_000_000)
-        if typed == "-" or os.path.exists(typed)
-        else os.fsencode(typed)
+@swap.command()
+@common
+@passphrase_options
+@wallet_option
+@click.option(
+    "--wait", default="15s", show_default=True, metavar="DURATION", help="How long to wait for the nodes."
+)
+def take(call: Call, *, wallet: str, wait: str) -> None:
+    """Recover the wallet's swaps from the nodes, after this client lost its data."""
+    wait_s = duration_s(wait, "--wait")
+    with as_client(call, pays=True, before_unlock=require_coordinator) as client:
+        result = recover_swaps(client, wallet, wait_s)
+    if result.silent:
+        call.output.talk(
+            f"no complete answer from {', '.join(result.silent)}; run this command again", Level.WARNING
+        )
+    call.output.give(
+        result, f"swaps taken: {len(result.taken)}; `assent swap list` shows their state on the chain"
     )
+
+
+def _print(call: Call, info: SwapInfo) -> None:
+    call.output.give(swap_facts(info), "\n".join(swap_lines(call.output, info)))
+
+
+def _read_transaction(argument: str) -> Seen:
+    is_file = argument == "-" or os.path.exists(argument)
+    data = read_brought(Path(argument), max_bytes=8_000_000) if is_file else os.fsencode(argument)
     try:
         return Seen.read(bytes.fromhex(data.decode()) if data.isascii() else data)
-    except Exception:  # the library has errors of several kinds
+    except Exception:  # the parser raises several unrelated exception types
         raise UsageError(
-            f"{typed[:40]}: give a whole transaction, as hex or in a file; its id is not enough"
+            f"{argument[:40]} is not a transaction; give the whole transaction, as hex or in a file, not its txid",
+            code="invalid-transaction",
         ) from None

@@ -1,1 +1,1 @@
-"""What people do with money: see it, receive it, pay it."""
+"""Commands that show, receive and move a wallet's funds."""

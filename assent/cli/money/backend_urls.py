@@ -1,4 +1,4 @@
-"""Turns the URLs of `assent chain use` into the backends of config.yaml."""
+"""Parse the URLs of `assent chain use` into the backends of config.yaml."""
 
 from __future__ import annotations
 
@@ -24,63 +24,69 @@ _FORMS = (
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The options that go with a URL."""
+    """How to authenticate to a backend, or to authenticate it."""
 
     cookie_file: Path | None = None
     password_file: Path | None = None
     certificate: str = ""
 
 
-def backends_of(urls: Sequence[str], network: Network, given: Credentials) -> tuple[ChainPlace, ...]:
-    """Parse these URLs; `default` alone means none. UsageError says which one is wrong."""
-    places = () if list(urls) == ["default"] else tuple(_backend(url.strip(), network, given) for url in urls)
-    if given.cookie_file and given.password_file:
+def backends_of(urls: Sequence[str], network: Network, credentials: Credentials) -> tuple[ChainPlace, ...]:
+    """Parse backend URLs; the single word `default` means none. Raise UsageError for an invalid URL."""
+    backends = (
+        ()
+        if list(urls) == ["default"]
+        else tuple(_backend(url.strip(), network, credentials) for url in urls)
+    )
+    if credentials.cookie_file and credentials.password_file:
         raise UsageError("give --cookie-file or --password-file, not both")
-    if (given.cookie_file or given.password_file) and not any(
-        isinstance(place, CoreBackend) for place in places
+    if (credentials.cookie_file or credentials.password_file) and not any(
+        isinstance(backend, CoreBackend) for backend in backends
     ):
         raise UsageError("--cookie-file and --password-file are for Bitcoin Core's RPC: give an http:// URL")
     if (
-        given.certificate
-        and sum(isinstance(place, ElectrumBackend) and place.secure for place in places) != 1
+        credentials.certificate
+        and sum(isinstance(backend, ElectrumBackend) and backend.secure for backend in backends) != 1
     ):
         raise UsageError("--certificate is for one Electrum server: give one ssl:// URL")
-    return tuple(dict.fromkeys(places))
+    return tuple(dict.fromkeys(backends))
 
 
-def _backend(url: str, network: Network, given: Credentials) -> ChainPlace:
-    if "@" in url:  # not quoted back: it holds a password
+def _backend(url: str, network: Network, credentials: Credentials) -> ChainPlace:
+    if "@" in url:  # the error must not repeat a URL that contains a password
         raise UsageError(
-            "a URL must not hold a password: write USER:PASSWORD into a file, and give --password-file"
+            "a URL must not contain a password; write USER:PASSWORD into a file, and pass it with --password-file"
         )
     if url == "default":
-        raise UsageError("`default` stands alone: it removes the setting")
+        raise UsageError("`default` removes the setting, so it cannot be combined with URLs")
     try:
-        # By the reader of config.yaml, so that both accept the same.
-        tree = parse_settings(json.dumps({"chain": _setting(url, network, given)}, ensure_ascii=False), "URL")
-        [place] = read_chain(Fields(tree, ("chain",)).need("chain", ""))
-        if isinstance(place, NodeBackend):
-            place_of(place.where, network)
-    except ProfileError as wrong:
-        raise UsageError(f"{url[:100]}: {wrong.text if '://' in url else _FORMS}") from None
+        # Use the parser of config.yaml, so that both accept the same values.
+        tree = parse_settings(
+            json.dumps({"chain": _setting(url, network, credentials)}, ensure_ascii=False), "URL"
+        )
+        [backend] = read_chain(Fields(tree, ("chain",)).need("chain", ""))
+        if isinstance(backend, NodeBackend):
+            place_of(backend.where, network)
+    except ProfileError as error:
+        raise UsageError(f"{url[:100]}: {error.text if '://' in url else _FORMS}") from None
     except (SettingsError, ValueError):
         raise UsageError(f"{url[:100]}: {_FORMS}") from None
-    return place
+    return backend
 
 
-def _setting(url: str, network: Network, given: Credentials) -> object:
+def _setting(url: str, network: Network, credentials: Credentials) -> object:
     scheme = url.partition("://")[0].lower()
     if scheme in ("ssl", "tcp"):
-        pin = {"certificate": given.certificate} if given.certificate and scheme == "ssl" else {}
+        pin = {"certificate": credentials.certificate} if credentials.certificate and scheme == "ssl" else {}
         return {"kind": "electrum", "url": url, **pin}
     if scheme not in ("http", "https"):
         return url
-    if given.password_file is not None:
-        return {"kind": "core", "url": url, "password_file": str(given.password_file.absolute())}
+    if credentials.password_file is not None:
+        return {"kind": "core", "url": url, "password_file": str(credentials.password_file.absolute())}
     return {
         "kind": "core",
         "url": url,
-        "cookie_file": str((given.cookie_file or _usual_cookie(network)).absolute()),
+        "cookie_file": str((credentials.cookie_file or _usual_cookie(network)).absolute()),
     }
 
 

@@ -1,132 +1,160 @@
-"""`assent balance`, `coins` and `history`: what a wallet holds, and how it came to that."""
+"""`assent balance`, `coins` and `history`. A terminal gets aligned tables, and a pipe gets plain lines."""
 
 from __future__ import annotations
 
+import sys
 import time
+from collections.abc import Sequence
 from datetime import datetime
 
 import click
+from msgspec.structs import asdict
 
-from assent._client.broadcast import send_signed
-from assent._client.state import SyncedWallet, synced_wallet
+from assent._client import holdings
+from assent._client.holdings import Balance, History, HistoryEntry, Utxo
+from assent._client.state import SyncedWallet
 from assent.cli.call import Call, common
-from assent.cli.known_wallet import known_wallet
+from assent.cli.money.options import wallet_option, watching
+from assent.cli.money.table import amount_column, table
+from assent.cli.output import Output
+from assent.events import Level
 from cluster.errors import one_line
-from cluster.walletdb.database import Moved
 from policy.profile.wording import remaining, sats
 
-__all__ = ["as_of", "balance", "coins", "history"]
-
-
-def as_of(found: SyncedWallet) -> tuple[dict[str, object], str]:
-    """How new this is, for scripts and in words."""
-    height = found.book.height
-    facts: dict[str, object] = {
-        "height": max(height, 0),
-        "online": found.tip is not None,
-        "trouble": found.trouble,
-    }
-    if found.tip is None:
-        known = f"as of block {height:_}; nothing newer is known" if height >= 0 else "nothing is known yet"
-        return facts, one_line(f"{known}: {found.trouble}")
-    age_ms = max(0, int(time.time()) - found.tip.time_s) * 1000
-    return {**facts, "tip_time": found.tip.time_s}, f"as of block {height:_}, {remaining(age_ms)} old"
+__all__ = ["balance", "coins", "history"]
 
 
 @click.command()
 @common
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@wallet_option
 def balance(call: Call, *, wallet: str) -> None:
-    """Show what a wallet holds."""
-    datadir = call.locate("client")
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
-        ready, waits = found.book.totals()
-        age, words = as_of(found)
-        call.output.talk(words)
-        more = f"; {sats(waits)} more waits for the chain" if waits else ""
-        facts = {"wallet": found.known.wallet.charter.name, "ready_sats": ready, "waiting_sats": waits, **age}
-        call.output.give(facts, f"{sats(ready)}{more}")
+    """Show the wallet's balance.
+
+    \b
+    Examples:
+      assent balance
+      assent balance --wallet savings --json
+    """
+    with watching(call, wallet) as synced:
+        sync_facts, funds = _report_freshness(call.output, synced), holdings.balance(synced)
+        call.output.give({**asdict(funds), **sync_facts}, _balance_text(call.output, funds))
 
 
 @click.command()
 @common
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@wallet_option
 def coins(call: Call, *, wallet: str) -> None:
-    """List the coins of a wallet."""
-    datadir = call.locate("client")
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
-        promised, public = found.payments.promised(), found.known.wallet.public
-        names, frozen = found.labels.of("addr") | found.labels.of("output"), found.labels.frozen()
-        age, words = as_of(found)
-        call.output.talk(words)
-        shown = [
-            {
-                "coin": str(one.coin.outpoint),
-                "sats": one.coin.amount_sats,
-                "address": (address := public.address(one.coin.path)),
-                "label": names.get(str(one.coin.outpoint)) or names.get(address, ""),
-                "frozen": str(one.coin.outpoint) in frozen,
-                "confirmations": one.confirmations,
-                "ready": one.ripe,
-                "promised": one.coin.outpoint in promised,
-            }
-            for one in found.book.coins()
-        ]
-        lines = [
-            f"{one['coin']}  {sats(int(str(one['sats'])))}  {one['confirmations']} confirmations"
-            + _named(str(one["label"]))
-            + ("  (frozen)" if one["frozen"] else "")
-            + ("  (in a payment that is asked for)" if one["promised"] else "")
-            for one in shown
-        ]
-        call.output.give({"coins": shown, **age}, "\n".join(lines) or "no coins")
+    """List the wallet's coins (UTXOs).
+
+    \b
+    Examples:
+      assent coins
+    """
+    with watching(call, wallet) as synced:
+        sync_facts, utxos = _report_freshness(call.output, synced), holdings.utxos(synced)
+        call.output.give({"coins": utxos, **sync_facts}, _coins_text(utxos) if utxos else "no coins")
 
 
 @click.command()
 @common
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@wallet_option
 def history(call: Call, *, wallet: str) -> None:
-    """List what came and went, the newest last; a payment that is signed and was not sent is sent now."""
-    datadir = call.locate("client")
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found:
-        age, words = as_of(found)
-        call.output.talk(words)
-        send_signed(found)
-        moved, names = found.book.history(), found.labels.of("tx")
-        unfinished = [
-            {"txid": one.txid[::-1].hex(), "state": one.state.value} for one in found.payments.unfinished()
-        ]
-        for left in unfinished:
-            call.output.talk(
-                f"{left['txid']} is {left['state']}, and not known to be on the network: the command that began it "
-                "goes on"
+    """List the wallet's transactions, newest last.
+
+    This also broadcasts any payment that was signed in the last day but did not reach the network.
+
+    \b
+    Examples:
+      assent history
+    """
+    with watching(call, wallet) as synced:
+        sync_facts, result = _report_freshness(call.output, synced), holdings.history(synced)
+        for payment in result.unfinished:
+            state = (
+                "is signed, but not known to be on the network"
+                if payment.state == "signed"
+                else "is not signed yet"
             )
-        shown = [
-            {
-                "txid": one.txid[::-1].hex(),
-                "sats": one.change_sats,
-                "fee_sats": one.fee_sats,
-                "height": one.height or None,
-                "time": one.at_s,
-                "label": names.get(one.txid[::-1].hex(), ""),
-            }
-            for one in moved
-        ]
-        unsent = found.payments.unsent()
-        lines = [
-            _line(one, one.txid in unsent) + _named(names.get(one.txid[::-1].hex(), "")) for one in moved
-        ]
-        call.output.give(
-            {"history": shown, "unfinished": unfinished, **age}, "\n".join(lines) or "nothing yet"
+            call.output.talk(
+                f"{payment.txid} {state}; to resume it, repeat the command that started it", Level.WARNING
+            )
+        facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
+        call.output.give(facts, _history_text(result) if result.entries else "nothing yet")
+
+
+def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]:
+    """Print how current the wallet's data is, and return the same as JSON fields."""
+    state = holdings.freshness(wallet)
+    height = state.height or 0
+    facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}
+    if state.tip_time is None:
+        known = (
+            "never synced" if state.height is None else f"as of block {height:_}, which may be out of date"
         )
+        output.talk(one_line(f"{known}; cannot reach the chain backend: {state.trouble}"), Level.WARNING)
+        return facts
+    output.talk(f"as of block {height:_}, {remaining(max(0, int(time.time()) - state.tip_time) * 1000)} old")
+    return {**facts, "tip_time": state.tip_time}
 
 
-def _named(label: str) -> str:
-    return f"  “{one_line(label)}”" if label else ""
+def _balance_text(output: Output, funds: Balance) -> str:
+    if not funds.waiting_sats:
+        return output.amounts(sats(funds.ready_sats))
+    if not sys.stdout.isatty():
+        return f"{sats(funds.ready_sats)}; {sats(funds.waiting_sats)} more waits for the chain"
+    return table(
+        amount_column([funds.ready_sats, funds.waiting_sats]), ["available", "waiting for confirmations"]
+    )
 
 
-def _line(one: Moved, is_unsent: bool) -> str:
-    when = f"{datetime.fromtimestamp(one.at_s).astimezone():%Y-%m-%d %H:%M}"
-    status = "signed; not known to be on the network" if is_unsent else "waits for a block"
-    waits = "" if one.height else f"  ({status})"
-    return f"{when}  {one.change_sats:+_}sat  {one.txid[::-1].hex()}{waits}"
+def _coins_text(utxos: Sequence[Utxo]) -> str:
+    if not sys.stdout.isatty():
+        return "\n".join(
+            _joined(
+                utxo.coin,
+                sats(utxo.sats),
+                f"{utxo.confirmations} confirmations",
+                _coin_notes(utxo, "in a payment that is asked for"),
+            )
+            for utxo in utxos
+        )
+    return table(
+        ["COIN", *(utxo.coin for utxo in utxos)],
+        ["AMOUNT", *amount_column([utxo.sats for utxo in utxos])],
+        ["CONFIRMATIONS", *(f"{utxo.confirmations:>13,}" for utxo in utxos)],
+        ["", *(_coin_notes(utxo, "reserved by a pending payment") for utxo in utxos)],
+    )
+
+
+def _coin_notes(utxo: Utxo, reserved: str) -> str:
+    return _joined(
+        _quoted(utxo.label), "(frozen)" if utxo.frozen else "", f"({reserved})" if utxo.promised else ""
+    )
+
+
+def _history_text(result: History) -> str:
+    entries = result.entries
+    times = [f"{datetime.fromtimestamp(entry.time).astimezone():%Y-%m-%d %H:%M}" for entry in entries]
+    notes = [_history_notes(entry, is_unsent=entry.txid in result.unsent) for entry in entries]
+    if not sys.stdout.isatty():
+        rows = zip(times, entries, notes, strict=True)
+        return "\n".join(_joined(when, f"{entry.sats:+_}sat", entry.txid, note) for when, entry, note in rows)
+    return table(
+        ["TIME", *times],
+        ["AMOUNT", *amount_column([entry.sats for entry in entries], signed=True)],
+        ["TXID", *(entry.txid for entry in entries)],
+        ["", *notes],
+    )
+
+
+def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
+    status = "(signed; not known to be on the network)" if is_unsent else "(unconfirmed)"
+    return _joined("" if entry.height else status, _quoted(entry.label))
+
+
+def _quoted(label: str) -> str:
+    return f"“{one_line(label)}”" if label else ""
+
+
+def _joined(*cells: str) -> str:
+    return "  ".join(filter(None, cells))

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
 import click
 
-from assent._client.sync_progress import SyncProgress
+from assent._client.backend import BackendReport, check_backend, use_backend
 from assent.cli.call import Call, common
 from assent.cli.money.backend_urls import Credentials, backends_of
-from chain.source import ChainFault
-from cluster.errors import ChainError, ConfigError, UsageError
-from cluster.process.config import Config, read_config
-from cluster.process.config_edit import store_chain
+from assent.events import Level
+from cluster.errors import ChainError, ConfigError, UsageError, one_line
+from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import reach
 from policy.profile.wording import remaining
 from taproot import Network
 
@@ -26,7 +23,7 @@ __all__ = ["chain"]
 _node_option = click.option(
     "--node",
     is_flag=True,
-    help="The signing node's own backend, on a device that has both a node and a client.",
+    help="Use the signing node's settings instead of the client's, on a device that has both.",
 )
 
 
@@ -40,24 +37,33 @@ def chain() -> None:
 @_node_option
 def test(call: Call, *, node: bool) -> None:
     """Connect to the chain backend, sync its headers, and show its newest block."""
-    place = _place(call, node)
-    config = read_config(place)
+    datadir = _datadir(call, node)
+    config = read_config(datadir)
     if node and not config.chain:
-        raise ChainError("this node has no chain backend: set one with `assent chain use URL --node`")
-    call.output.give(*_tested(call, place, config))
+        raise ChainError(
+            "this node has no chain backend; set one with `assent chain use URL --node`", code="no-backend"
+        )
+    call.output.give(*_render(call, check_backend(call.output.report, datadir, config)))
 
 
 @chain.command()
 @common
 @click.argument("urls", nargs=-1, required=True, metavar="URL...")
 @click.option(
-    "--cookie-file", type=click.Path(path_type=Path), help="Bitcoin Core's cookie (default: its usual place)."
+    "--cookie-file",
+    type=click.Path(path_type=Path),
+    help="Bitcoin Core's RPC cookie file (default: in Core's data directory).",
 )
 @click.option(
-    "--password-file", type=click.Path(path_type=Path), help="A private file with USER:PASSWORD for Core."
+    "--password-file",
+    type=click.Path(path_type=Path),
+    help="File with USER:PASSWORD for Bitcoin Core's RPC; it must have mode 600.",
 )
 @click.option(
-    "--certificate", default="", metavar="SHA256", help="Trust the Electrum server with this certificate."
+    "--certificate",
+    default="",
+    metavar="SHA256",
+    help="Pin the Electrum server's TLS certificate by its SHA-256 hash.",
 )
 @click.option(
     "--socks", default="", metavar="HOST:PORT", help="Also set the SOCKS5 proxy (Tor); `none` removes it."
@@ -78,31 +84,30 @@ def use(
     A URL is HOST:PORT for a Bitcoin node that serves block filters, http://127.0.0.1:8332 for Bitcoin Core's RPC, or
     ssl://HOST:PORT (or tcp://) for an Electrum server. Several must agree with each other. `default` removes the
     setting: a client then uses public nodes, and a signing node uses none.
+
+    \b
+    Examples:
+      assent chain use http://127.0.0.1:8332
+      assent chain use ssl://electrum.example:50002 --socks 127.0.0.1:9050
     """
-    place = _place(call, node)
-    config = read_config(place)
+    datadir = _datadir(call, node)
+    config = read_config(datadir)
     backends = backends_of(
         urls, Network(config.network), Credentials(cookie_file, password_file, certificate)
     )
     config = replace(config, chain=backends, socks=_proxy(socks) if socks else config.socks)
-    facts: dict[str, object] = {"nodes": ""}
-    text = "no chain backend is set"
-    if backends or (config.role != "node" and config.network != "regtest"):
-        try:
-            facts, text = _tested(call, place, config)
-        except ChainError as error:
-            raise ChainError(f"{error}; config.yaml was not changed") from None
-    store_chain(place, config.chain, config.socks)
-    call.output.talk(f"  saved in {place.config_file}")
+    report = use_backend(call.output.report, datadir, config)
+    facts, text = ({"nodes": ""}, "no chain backend is set") if report is None else _render(call, report)
+    call.output.talk(f"  saved in {datadir.config_file}")
     if config.role == "node":
-        call.output.talk("  the node reads this when it starts: `assent stop`, then `assent run`")
-    call.output.give({**facts, "config": str(place.config_file)}, text)
+        call.output.talk("  restart the node to apply this: `assent stop`, then `assent run`")
+    call.output.give({**facts, "config": str(datadir.config_file)}, text)
 
 
-def _place(call: Call, node: bool) -> DataDir:
+def _datadir(call: Call, node: bool) -> DataDir:
     datadir = call.locate() if node else call.locate("client")
     if node and (role := read_config(datadir).role) != "node":
-        raise UsageError(f"--node: {datadir.path} is a {role}'s data directory")
+        raise UsageError(f"--node: {datadir.path} is a {role}'s data directory, not a node's")
     return datadir
 
 
@@ -114,23 +119,23 @@ def _proxy(text: str) -> str:
     try:
         check_endpoint(f"tcp://{text}")
     except ConfigError:
-        raise UsageError("--socks: write where the proxy listens, like 127.0.0.1:9050, or `none`") from None
+        raise UsageError(
+            "--socks: invalid proxy address; write HOST:PORT, such as 127.0.0.1:9050, or `none`"
+        ) from None
     return text
 
 
-def _tested(call: Call, datadir: DataDir, config: Config) -> tuple[dict[str, object], str]:
-    """Sync the headers; return the result as JSON fields and as text. ChainError if the backend does not work."""
-    began, reporter = time.monotonic(), SyncProgress(call.output.report)
-    try:
-        with closing(
-            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
-        ) as source:
-            tip, rate, where, warnings = source.follow(), source.rate(), source.where, source.warnings()
-    except ChainFault as fault:
-        raise ChainError(str(fault)) from None
+def _render(call: Call, report: BackendReport) -> tuple[dict[str, object], str]:
+    """Print the newest block and any warnings, and return the result as JSON fields and as text."""
+    tip = report.tip
     age = remaining(max(0, int(time.time()) - tip.time_s) * 1000)
-    call.output.talk(f"  newest block: {tip.height:_}, {age} old; fee rate {rate:.1f}sat/vB")
-    for warning in warnings:
-        reporter.warn(f"warning: {warning}")
-    facts = {"nodes": where, "height": tip.height, "tip_time": tip.time_s, "rate": round(rate, 3)}
-    return {**facts, "warnings": warnings}, f"{where}: works ({time.monotonic() - began:.1f} s)"
+    call.output.talk(f"  newest block: {tip.height:_}, {age} old; fee rate {report.rate:.1f}sat/vB")
+    for warning in report.warnings:
+        call.output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
+    facts = {
+        "nodes": report.where,
+        "height": tip.height,
+        "tip_time": tip.time_s,
+        "rate": round(report.rate, 3),
+    }
+    return {**facts, "warnings": report.warnings}, f"{report.where}: works ({report.elapsed_s:.1f} s)"

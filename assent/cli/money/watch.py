@@ -1,89 +1,70 @@
-"""`assent watch`: what comes and goes, a line of JSON each, for a program that goes on where it stopped."""
+"""`assent watch`: print each deposit and payment as a line of JSON."""
 
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Iterable
-from contextlib import ExitStack, closing
+from contextlib import closing
 
 import click
 
-from assent._client.state import SyncedWallet, synced_wallet
 from assent._client.values import duration_s
+from assent._client.watch import watch as watch_wallet
 from assent.cli.call import Call, common
-from assent.cli.known_wallet import known_wallet
-from cluster.errors import ChainError, UsageError, one_line
+from assent.cli.money.options import wallet_option, watching
+from cluster.errors import UsageError
 from cluster.process.config import read_config
-from cluster.walletdb.events import Events
-from cluster.walletdb.incoming import Coming
-from taproot import WalletPath
 
 __all__ = ["watch"]
 
 
 @click.command()
 @common
-@click.option("--wallet", default="", help="The wallet (only needed if there are several).")
+@wallet_option
 @click.option(
-    "--after", type=click.IntRange(min=0), default=0, help="The cursor of the last line that you have seen."
+    "--after",
+    type=click.IntRange(min=0),
+    default=0,
+    metavar="CURSOR",
+    help="Resume after the line with this cursor (default: from the start).",
 )
 @click.option(
     "--confirmations",
     type=click.IntRange(1, 1000),
     default=1,
     show_default=True,
-    help="Only what has so many.",
+    metavar="N",
+    help="Report a transaction once it has this many confirmations.",
 )
-@click.option("--every", default="10s", show_default=True, help="How often to look.")
-@click.option("--once", is_flag=True, help="Say what there is, and end.")
 @click.option(
-    "--relay", is_flag=True, help="Also tell of deposits that no block has yet; nothing proves those."
+    "--every", default="10s", show_default=True, metavar="DURATION", help="How often to check for blocks."
 )
+@click.option("--once", is_flag=True, help="Print what has happened so far, then exit.")
+@click.option("--relay", is_flag=True, help="Also report unconfirmed deposits, which are unverified.")
 def watch(
     call: Call, *, wallet: str, after: int, confirmations: int, every: str, once: bool, relay: bool
 ) -> None:
-    """Print each deposit and payment as a line of JSON, as they happen.
+    """Print each deposit and payment as a line of JSON, as it happens.
 
-    Each line has a cursor. Keep the last one with what you did about it, and give it after a restart (--after): then no
-    line is lost, and none comes twice.
+    Each line has a cursor. Store the last cursor together with the result of processing its line, and pass it to
+    --after on a restart. Then no line is lost or repeated.
+
+    \b
+    Examples:
+      assent watch --confirmations 3
+      assent watch --after 42 --once
     """
     if relay and once:
-        raise UsageError("--relay hears what is announced while this runs: leave --once out")
-    every_s, datadir = duration_s(every, "--every"), call.locate("client")
-    with (
-        synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as found,
-        ExitStack() as stack,
-    ):
-        events, trouble = Events(found.book, confirmations), ""
-        config = read_config(datadir)
-        coming = (
-            stack.enter_context(closing(Coming(found.book, config.chain, config.socks))) if relay else None
+        raise UsageError("--relay reports only what is announced while the command runs; leave out --once")
+    every_s, config = duration_s(every, "--every"), read_config(call.locate("client"))
+    with watching(call, wallet) as synced:
+        stream = watch_wallet(
+            synced,
+            config,
+            after=after,
+            confirmations=confirmations,
+            every_s=None if once else every_s,
+            relay=relay,
         )
-        while True:
-            if coming is not None:
-                _print(found, [(after, facts) for facts in coming.events()], after)
-            if found.tip is not None:
-                events.gather(found.tip.height)
-            after = _print(found, events.after(after), after)
-            told, trouble = trouble, found.trouble or ("" if coming is None else coming.trouble)
-            if trouble and trouble != told:
-                call.output.talk(one_line(f"no word from the chain: {trouble}"))
-            if once:
-                break
-            time.sleep(every_s)
-            found.follow()
-        if trouble:
-            raise ChainError(f"no word from the chain: {trouble}")
-
-
-def _print(found: SyncedWallet, events: Iterable[tuple[int, dict[str, object]]], after: int) -> int:
-    """Print these lines; the cursor then."""
-    names, public = found.labels.of("addr"), found.known.wallet.public
-    for cursor, facts in events:
-        if "address_index" in facts:
-            address = public.address(WalletPath(0, int(str(facts["address_index"]))))
-            facts |= {"address": address, "label": names.get(address, "")}
-        print(json.dumps({"cursor": cursor, **facts}), flush=True)
-        after = cursor
-    return after
+        with closing(stream):
+            for activity in stream:
+                print(json.dumps({"cursor": activity.cursor, **activity.details}), flush=True)

@@ -8,6 +8,7 @@ from assent._client.payment import settle
 from assent._client.state import synced_wallet
 from assent.cli.call import Call
 from assent.cli.client import as_client
+from assent.cli.money.results import payment_printer
 from assent.events import Level
 
 
@@ -27,4 +28,4 @@ def finish_payment(call: Call, signed: SignedByOffline) -> None:
         as_client(call, pays=True) as client,
         synced_wallet(call.output.report, client.party.datadir, known, client.party) as wallet,
     ):
-        settle(client, wallet, payment, call.output)
+        settle(client, wallet, payment, payment_printer(call.output))

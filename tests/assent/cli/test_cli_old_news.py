@@ -57,5 +57,6 @@ def test_an_old_status_sends_nobody_to_the_safe_again():
 
 
 def test_a_request_that_still_lacks_approvals_does():
-    with pytest.raises(Waiting, match="it waits for an offline device"):
+    with pytest.raises(Waiting, match="assent offline export") as raised:
         asked_again(is_signed=False)
+    assert raised.value.code == "awaiting-round-trip"

@@ -12,9 +12,9 @@ from cluster.messages.kinds import Decision, Verdict
 pytestmark = pytest.mark.slow
 
 ASKED = {
-    ("policy-ask-people", "policy-ask-distinct"): "waits for people of the roster (policy-ask-people, ",
+    ("policy-ask-people", "policy-ask-distinct"): "asks the approvers (policy-ask-people, ",
     ("policy-ask",): "asks its owner (policy-ask)",
-    ("policy-ask", "policy-ask-people"): "asks its owner, and people of the roster (policy-ask, ",
+    ("policy-ask", "policy-ask-people"): "asks its owner and the approvers (policy-ask, ",
 }
 
 

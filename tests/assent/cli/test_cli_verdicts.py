@@ -58,9 +58,9 @@ YES, ASK, WAIT, NO = Decision.APPROVE, Decision.ASK, Decision.WAIT, Decision.REF
         ("gathering", [node(YES), node(YES), node(None, "version-mismatch")], 6, "node2"),
         ("gathering", [node(YES), node(YES), node(YES)], 6, "no signature in time"),
         ("expired", [node(YES), node(None), node(None)], 6, "expired"),
-        ("closed", [node(YES), node(YES), node(YES)], 6, "given up"),
+        ("closed", [node(YES), node(YES), node(YES)], 6, "closed"),
         ("signing", [node(YES, "misbehaved"), node(YES), node(NO)], 8, "node0 misbehaved"),
-        ("rejected", [], 4, "did not take"),
+        ("rejected", [], 4, "coordinator rejected"),
         ("unsent", [], 7, "relay did not answer"),
     ],
 )
@@ -88,7 +88,7 @@ def test_news_are_told_once_and_a_lost_cause_is_seen(world: World, asked: Signin
     view.nodes[keys[0]] = node(YES, "misbehaved")
     view.nodes[keys[2]] = node(NO)
     assert verdicts.news(view) == [
-        "node0: MISBEHAVED (an invalid partial signature), as the coordinator says",
+        "node0: MISBEHAVED (an invalid partial signature), according to the coordinator",
         "node2: refuses (policy-refuse)",
     ]
     assert view.hopeless
@@ -106,7 +106,7 @@ def test_whoever_waits_for_a_node_that_waits_for_its_peers_is_told_the_ways_out(
     assert verdicts.news(view)[0] == "node0: waits (rollback-unproven)"
     error = outcome_error(view, verdicts, "relay", heard=True)
     assert error.exit_code == 5
-    for way in ("start the others", "assent quarantine end", "an anchor", "the same command again"):
+    for way in ("start the other nodes", "assent quarantine end", "an anchor", "the same command again"):
         assert way in str(error)
     view.nodes[keys[0]] = node(ASK)
     verdicts.news(view)
@@ -125,8 +125,8 @@ def test_an_owner_who_must_type_the_number_is_told_which(
     for answers in ({}, dict(zip(keys, [node(YES), by_number, unproven], strict=True)), {}):
         view.nodes |= answers  # they come one by one into the same view
         report_news(Output(as_json=False).report, verdicts, view)
-    said = capsys.readouterr().err
-    assert said.count(f"assent approve ID --number {request_number(asked.subject.request_id)}") == 1
+    said, request_id = capsys.readouterr().err, asked.subject.request_id
+    assert said.count(f"assent approve {request_id.hex()[:16]} --number {request_number(request_id)}") == 1
     assert said.count("assent quarantine end") == 1
 
 

@@ -51,7 +51,7 @@ def test_a_node_is_told_and_so_are_the_others(
     view = world.request(wallet, payment(wallet))
     world.run(ms=3_000)
     verdicts = Verdicts(world.roster)
-    assert f"node0: its clock is {words}: set it there" in verdicts.news(view)
+    assert f"node0: its clock is {words}; correct it on that device" in verdicts.news(view)
     assert world.run(lambda: view.final is not None)
 
     world.wrong_ms.clear()

@@ -1,0 +1,57 @@
+"""Test a chain backend, and save it in config.yaml."""
+
+from __future__ import annotations
+
+import time
+from contextlib import closing
+from dataclasses import dataclass
+
+from assent._client.sync_progress import SyncProgress
+from assent.events import Progress
+from chain.source import ChainFault, Tip
+from cluster.errors import ChainError
+from cluster.process.config import Config
+from cluster.process.config_edit import store_chain
+from cluster.storage.datadir import DataDir
+from cluster.walletdb.backends import reach
+
+__all__ = ["BackendReport", "check_backend", "use_backend"]
+
+
+@dataclass(frozen=True, slots=True)
+class BackendReport:
+    """The result of a successful backend test. `rate` is the fee rate of recent blocks, in sat/vB."""
+
+    where: str
+    tip: Tip
+    rate: float
+    warnings: tuple[str, ...]
+    elapsed_s: float
+
+
+def check_backend(progress: Progress, datadir: DataDir, config: Config) -> BackendReport:
+    """Connect to the backend of `config` and sync its headers. Raise ChainError if that fails."""
+    started, reporter = time.monotonic(), SyncProgress(progress)
+    try:
+        with closing(
+            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
+        ) as source:
+            tip, rate, where, warnings = source.follow(), source.rate(), source.where, source.warnings()
+    except ChainFault as fault:
+        raise ChainError(str(fault), code="backend-unreachable") from None
+    return BackendReport(where, tip, rate, tuple(warnings), time.monotonic() - started)
+
+
+def use_backend(progress: Progress, datadir: DataDir, config: Config) -> BackendReport | None:
+    """Test the backend and proxy of `config`, and save both if they work.
+
+    Return None if `config` names no backend and there is no default to test, as on a signing node or on regtest.
+    """
+    report = None
+    if config.chain or (config.role != "node" and config.network != "regtest"):
+        try:
+            report = check_backend(progress, datadir, config)
+        except ChainError as error:
+            raise ChainError(f"{error}; config.yaml was not changed", code=error.code) from None
+    store_chain(datadir, config.chain, config.socks)
+    return report

@@ -1,0 +1,83 @@
+"""Connect a client to the coordinators, and fail early if the one on this device is stopped."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable
+from urllib.parse import urlsplit
+
+from cluster.devices.wallet_book import WalletBook
+from cluster.errors import PeerError
+from cluster.keys.seed import LineKeys
+from cluster.process.control_socket import process_at
+from cluster.process.device_connection import ClientConnection
+from cluster.process.party import Party, own_identity_beside
+from cluster.storage.datadir import DataDir
+
+__all__ = ["connect", "is_hosted_coordinator_stopped", "require_coordinator"]
+
+_PROBE_S = 1.0
+
+
+def connect(party: Party, keys: LineKeys, book: WalletBook) -> ClientConnection:
+    """Start connecting to the coordinators of the roster. Raises as `require_coordinator` does."""
+    if not is_hosted_coordinator_stopped(party):
+        return ClientConnection(party, keys, book)
+    require_coordinator(party)
+    return _FallbackConnection(party, keys, book)
+
+
+def require_coordinator(party: Party) -> None:
+    """Raise PeerError if the coordinator on this device is stopped and every other one refuses connections."""
+    stopped = _stopped_identity(party)
+    if not stopped:
+        return
+    others = (entry.endpoint for entry in party.coordinators if entry.identity != stopped)
+    if all(_refuses_connections(endpoint, party.config.socks) for endpoint in others):
+        raise _not_running()
+
+
+def is_hosted_coordinator_stopped(party: Party) -> bool:
+    """Return True if this client's device hosts a coordinator of the roster, and that process is not running."""
+    return bool(_stopped_identity(party))
+
+
+def _stopped_identity(party: Party) -> bytes:
+    """Return the identity key of the coordinator on this device if it is stopped, and otherwise b""."""
+    device = DataDir(party.datadir.root.parent, party.datadir.network)
+    if device.beside("client").path != party.datadir.path or not device.config_file.exists():
+        return b""
+    hosted = device.beside("coordinator")
+    identity = own_identity_beside(hosted.database)
+    is_listed = any(entry.identity == identity for entry in party.coordinators)
+    return identity if is_listed and not process_at(hosted.control_socket) else b""
+
+
+def _refuses_connections(endpoint: str, socks: str) -> bool:
+    """Return True only if a TCP connection fails outright. A slow coordinator may still answer."""
+    url = urlsplit(endpoint)
+    if socks or url.scheme != "tcp" or not url.hostname or url.hostname.endswith(".onion"):
+        return False  # a direct probe would bypass the proxy
+    try:
+        socket.create_connection((url.hostname, url.port), _PROBE_S).close()
+    except OSError as error:
+        return not isinstance(error, TimeoutError)
+    return False
+
+
+def _not_running() -> PeerError:
+    return PeerError(
+        "the coordinator on this device is not running; start it with `assent run`, then try again",
+        code="coordinator-not-running",
+    )
+
+
+class _FallbackConnection(ClientConnection):
+    """A connection that depends on other devices' coordinators, because the one on this device is stopped."""
+
+    def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
+        """Wait for the condition. If no coordinator connects, name the stopped one as the cause."""
+        try:
+            return super().wait(until, timeout_s)
+        except PeerError:
+            raise _not_running() from None

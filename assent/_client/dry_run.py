@@ -1,0 +1,76 @@
+"""Ask the nodes how they would decide on a draft, without signing or storing anything."""
+
+from __future__ import annotations
+
+import os
+
+from msgspec import Struct
+
+from assent._client.events import SpendPrepared
+from assent._client.payment import read_payment
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from cluster.devices.trial import Trial
+from cluster.errors import AuthenticationError, PeerError
+from cluster.messages.kinds import Decision, TrialSaid
+from cluster.process.device_connection import ClientConnection, now
+from taproot.choose import Draft
+
+__all__ = ["Forecast", "Preview", "preview_draft"]
+
+_ANSWER_S = 3.0
+"""How long to wait for the nodes that the coordinator reports as online."""
+
+
+class Forecast(Struct, frozen=True):
+    """How one node would decide. `decision` is None if it did not answer.
+
+    `room_for_another` is True if the node's budget would allow a second payment of the same size.
+    """
+
+    node: str
+    decision: str | None
+    codes: tuple[str, ...]
+    room_for_another: bool | None
+
+
+class Preview(Struct, frozen=True):
+    """A draft payment and each node's forecast. If no node could be asked, `trouble` gives the reason."""
+
+    coins: tuple[str, ...]
+    fee_sats: int
+    change_sats: int
+    vsize: int
+    verdicts: tuple[Forecast, ...]
+    trouble: str
+
+
+def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, leaf: str = "") -> Preview:
+    """Ask each node how it would decide on the draft. Neither the client nor the nodes store anything."""
+    subject = read_payment(client, wallet, wallet.psbt_of(draft), leaf)
+    client.progress(SpendPrepared(subject.spend))
+    trial, trouble = Trial(subject), ""
+    try:
+        with client.line() as connection:
+            trial, step = connection.client.try_out(subject, now(), os.urandom(32))
+            connection.send(step)
+            connection.wait(lambda: _all_answered(connection, trial), _ANSWER_S)
+    except (AuthenticationError, PeerError) as error:
+        trouble = str(error)
+    roster = client.party.need_roster()
+    forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
+    coins = tuple(str(coin.outpoint) for coin in draft.coins)
+    return Preview(coins, draft.fee_sats, draft.change_sats, draft.vsize, forecasts, trouble)
+
+
+def _all_answered(connection: ClientConnection, trial: Trial) -> bool:
+    """Return True once every node has answered, except those that the coordinator reports as not online."""
+    reported = connection.client.cluster.nodes
+    expected = {node for node in trial.nodes if node not in reported or reported[node].reach == "online"}
+    return trial.said.keys() >= expected
+
+
+def _forecast(node: str, answer: TrialSaid | None) -> Forecast:
+    if answer is None:
+        return Forecast(node, None, (), None)
+    return Forecast(node, Decision(answer.decision).name.lower(), tuple(answer.codes), answer.again)

@@ -1,0 +1,46 @@
+"""Parse a Lightning invoice and summarise it."""
+
+from __future__ import annotations
+
+import time
+
+from msgspec import Struct
+
+from cluster.errors import UsageError
+from taproot import Invoice, Network
+from taproot.invoices import NotProven, read_invoice
+
+__all__ = ["InvoiceInfo", "parse_invoice"]
+
+
+class InvoiceInfo(Struct, frozen=True):
+    """The contents of an invoice. `words` is the payee's unverified description, and `expires` is a Unix time."""
+
+    payee: str
+    amount_sats: int | None
+    network: str
+    words: str
+    expires: int
+    expired: bool
+    payment_hash: str
+
+    @classmethod
+    def of(cls, invoice: Invoice) -> InvoiceInfo:
+        """Summarise a parsed invoice."""
+        return cls(
+            payee=f"node:{invoice.payee.hex()}",
+            amount_sats=invoice.amount_sats or None,
+            network=invoice.network.value,
+            words=invoice.words,
+            expires=invoice.expires_s,
+            expired=invoice.expires_s <= time.time(),
+            payment_hash=invoice.payment_hash.hex(),
+        )
+
+
+def parse_invoice(text: str, network: Network | None) -> Invoice:
+    """Parse and verify an invoice, for any network if `network` is None. Raise UsageError if it is invalid."""
+    try:
+        return read_invoice(text, network)
+    except NotProven as error:
+        raise UsageError(str(error), code="invalid-invoice") from None

@@ -1,0 +1,116 @@
+"""The individual steps of a swap: get an offer, inspect swaps, and record the provider's claim."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from msgspec import Struct
+
+from assent._client.lightning.invoices import InvoiceInfo
+from assent._client.lightning.offers import offer_for, sync_swaps
+from assent._client.lightning.status import next_step, provider_status, refresh_reports
+from assent._client.state import SyncedWallet
+from chain.source import Seen
+from cluster.errors import UsageError
+from cluster.walletdb.states import SwapState
+from cluster.walletdb.swaps import Offered
+from taproot import Invoice, script_to_address
+
+__all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim", "show_swap", "swap_info"]
+
+
+class SwapDetails(Struct, frozen=True):
+    """The terms and progress of a swap. The provider's status fields are unverified.
+
+    `lock_sats` is the amount that the swap needs, and `locked_sats` is what it holds now.
+    """
+
+    provider: str
+    address: str
+    lock_sats: int
+    provider_fee_sats: int
+    uri: str | None
+    refund_height: int
+    locked_sats: int
+    preimage: str | None
+    claims_without_receipt: tuple[str, ...]
+    provider_swap_id: str | None
+    provider_status: str | None
+    provider_reports_failure: bool
+    provider_failure_reason: str | None
+    provider_error: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class SwapInfo:
+    """A swap and its invoice.
+
+    Attributes:
+        status: the provider's last answer in words; "" once the swap has ended.
+        next_step: what the user should do; "" unless the swap has gone wrong.
+    """
+
+    id: str
+    state: SwapState
+    invoice: InvoiceInfo
+    details: SwapDetails
+    status: str
+    next_step: str
+
+
+def get_offer(wallet: SyncedWallet, invoice: Invoice, provider: str) -> SwapInfo:
+    """Get, verify and store a provider's offer for an invoice, without funding it."""
+    return swap_info(wallet, offer_for(wallet, invoice, provider))
+
+
+def list_swaps(wallet: SyncedWallet) -> list[SwapInfo]:
+    """Return all swaps of the wallet, oldest first, after asking the chain and the providers about the open ones."""
+    offers = sync_swaps(wallet)
+    refresh_reports(wallet, offers)
+    return [swap_info(wallet, offer) for offer in offers]
+
+
+def show_swap(wallet: SyncedWallet, swap_id: str) -> SwapInfo:
+    """Return one swap, after asking the chain and its provider about it."""
+    offer = wallet.sync_swap(wallet.swaps.named(swap_id))
+    refresh_reports(wallet, [offer])
+    return swap_info(wallet, offer)
+
+
+def record_claim(wallet: SyncedWallet, swap_id: str, claim: Seen) -> SwapInfo:
+    """Store the preimage in the provider's claim transaction as the receipt. Raise UsageError if it has none."""
+    offer = wallet.swaps.named(swap_id)
+    if not wallet.swaps.receive_claim(offer, claim):
+        raise UsageError(
+            f"this transaction does not contain the preimage of swap {offer.id}; is it the claim of another swap?",
+            code="no-preimage",
+        )
+    return swap_info(wallet, wallet.swaps.named(swap_id))
+
+
+def swap_info(wallet: SyncedWallet, offer: Offered) -> SwapInfo:
+    """Return what is stored about a swap, without any network access."""
+    swaps, address = wallet.swaps, script_to_address(offer.script, wallet.known.wallet.public.network)
+    assert address is not None  # every swap output has an address
+    state, report, claims = swaps.state(offer), swaps.report(offer), swaps.claims_without_receipt(offer)
+    uri = f"bitcoin:{address}?amount={offer.sats // 10**8}.{offer.sats % 10**8:08}"
+    details = SwapDetails(
+        provider=offer.provider,
+        address=address,
+        lock_sats=offer.sats,
+        provider_fee_sats=offer.sats - offer.swap.invoice.amount_sats,
+        uri=uri if offer.provider else None,
+        refund_height=offer.swap.timeout,
+        locked_sats=sum(swaps.locked(offer).values()),
+        preimage=offer.preimage.hex() or None,
+        claims_without_receipt=tuple(txid[::-1].hex() for txid in claims),
+        provider_swap_id=report.id or None,
+        provider_status=report.status or None,
+        provider_reports_failure=report.says_failed,
+        provider_failure_reason=report.reason or None,
+        provider_error=report.error or None,
+    )
+    went_wrong = bool(claims) or (state is SwapState.LOCKED and report.says_failed)
+    advice = next_step(wallet, offer) if went_wrong else ""
+    invoice = InvoiceInfo.of(offer.swap.invoice)
+    return SwapInfo(offer.id, state, invoice, details, provider_status(wallet, offer), advice)

@@ -1,0 +1,96 @@
+"""Have the nodes sign a PSBT that another program made."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from assent._client.derivations import placed
+from assent._client.events import SpendPrepared
+from assent._client.records import wallet_of
+from assent._client.session import ClientSession
+from assent._client.signing import SigningResult, obtain_signature
+from assent._client.signing_events import NoteAttached, SwapCheckSkipped
+from cluster.devices.asked import same_request
+from cluster.devices.replaced import signed_before
+from cluster.errors import StateError
+from cluster.messages.kinds import Request
+from cluster.process.device_connection import now
+from cluster.requests.subject import Subject, read_once
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import Unusual
+from taproot.swap_fields import without_receipts
+
+__all__ = ["SignedPsbt", "sign_psbt"]
+
+
+@dataclass(frozen=True, slots=True)
+class SignedPsbt:
+    """The signatures of a PSBT, and what is unusual about its transaction."""
+
+    signatures: SigningResult
+    unusual: Unusual
+
+
+def sign_psbt(
+    client: ClientSession,
+    wallet_name: str,
+    request: Request,
+    *,
+    swap_id: str = "",
+    timeout_s: int,
+    life_s: int,
+    before_asking: Callable[[], None] | None = None,
+) -> SignedPsbt:
+    """Add derivation paths and swap proofs to the request's PSBT, and get it signed.
+
+    `swap_id` names a swap that the PSBT must fund. `obtain_signature` documents the other arguments and the errors.
+    BadRequest is also raised for a PSBT that the nodes would reject.
+    """
+    subject = _prepare(client, wallet_name, request, swap_id)
+    history = client.asked_before(subject.spend)
+    unusual = Unusual.of(subject.spend, signed_before(history, subject.spend))
+    client.progress(SpendPrepared(subject.spend, tuple(unusual.replaces)))
+    if request.note:
+        client.progress(NoteAttached(request.note))
+    signatures = obtain_signature(
+        client, subject, timeout_s=timeout_s, life_s=life_s, history=history, before_asking=before_asking
+    )
+    return SignedPsbt(signatures, unusual)
+
+
+def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id: str) -> Subject:
+    wallet = wallet_of(client.book, wallet_name).wallet
+    assert wallet is not None  # wallet_of returns only finished wallets
+    plain = placed(client.progress, wallet, request.psbt)
+    psbt, identity = _with_proofs(client, wallet, plain, swap_id), client.party.part.identity
+    subject = read_once(wallet, replace(request, psbt=psbt), identity)
+    history = client.asked_before(subject.spend) if psbt != plain else ()
+    # The receipts in the proofs change with each paid invoice, but the same file must still find its earlier request.
+    for asked in history:
+        if without_receipts(asked.subject.psbt) == without_receipts(psbt):
+            earlier = read_once(wallet, replace(request, psbt=asked.subject.psbt), identity)
+            if same_request(history, earlier, now().wall_ms) is not None:
+                return earlier
+    return subject
+
+
+def _with_proofs(client: ClientSession, wallet: Wallet, psbt: bytes, swap_id: str) -> bytes:
+    """Add the proof of every known swap that the PSBT funds. Without it, no node stores what a refund needs."""
+    if not swap_id and not client.party.datadir.coins_file(wallet.wallet_id).exists():
+        return psbt
+    from assent._client.swap_proofs import with_swap_proofs
+    from cluster.walletdb.database import WalletDb
+    from cluster.walletdb.swaps import Swaps
+
+    try:
+        with WalletDb.opened(client.party.datadir, wallet) as book:
+            swaps = Swaps(book)
+            return with_swap_proofs(psbt, wallet, swaps, swaps.named(swap_id) if swap_id else None)
+    except StateError as error:
+        if swap_id:
+            raise
+        client.progress(SwapCheckSkipped(str(error)))
+        return psbt

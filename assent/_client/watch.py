@@ -1,0 +1,70 @@
+"""Follow the chain, and yield each deposit and payment of a wallet with a cursor to resume from."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Generator, Iterable, Iterator, Mapping
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+
+from assent._client.events import BackendLost
+from assent._client.state import SyncedWallet, backend_unreachable
+from cluster.process.config import Config
+from cluster.walletdb.events import Events
+from cluster.walletdb.incoming import Coming
+from taproot import WalletPath
+
+__all__ = ["Activity", "watch"]
+
+
+@dataclass(frozen=True, slots=True)
+class Activity:
+    """A deposit, a payment, or the reversal of one by a reorg. `details["event"]` says which."""
+
+    cursor: int
+    details: Mapping[str, object]
+
+
+def watch(
+    wallet: SyncedWallet, config: Config, *, after: int, confirmations: int, every_s: int | None, relay: bool
+) -> Generator[Activity, None, None]:
+    """Yield the wallet's activity after the cursor `after`, once it has this many confirmations.
+
+    Args:
+        every_s: how often to sync. With None, stop after what is known now, and raise ChainError then if the
+            backend is unreachable.
+        relay: also yield unconfirmed deposits that peers announce. They are unverified and do not advance the cursor.
+    """
+    log, trouble = Events(wallet.book, confirmations), ""
+    with ExitStack() as stack:
+        mempool = (
+            stack.enter_context(closing(Coming(wallet.book, config.chain, config.socks))) if relay else None
+        )
+        while True:
+            if mempool is not None:
+                yield from _with_addresses(wallet, [(after, details) for details in mempool.events()])
+            if wallet.tip is not None:
+                log.gather(wallet.tip.height)
+            for activity in _with_addresses(wallet, log.after(after)):
+                yield activity
+                after = activity.cursor
+            reported, trouble = trouble, wallet.trouble or ("" if mempool is None else mempool.trouble)
+            if every_s is None:
+                break
+            if trouble and trouble != reported:
+                wallet.progress(BackendLost(trouble))
+            time.sleep(every_s)
+            wallet.sync()
+    if trouble:
+        raise backend_unreachable(trouble)
+
+
+def _with_addresses(
+    wallet: SyncedWallet, entries: Iterable[tuple[int, dict[str, object]]]
+) -> Iterator[Activity]:
+    labels, public = wallet.labels.of("addr"), wallet.known.wallet.public
+    for cursor, details in entries:
+        if "address_index" in details:
+            address = public.address(WalletPath(0, int(str(details["address_index"]))))
+            details |= {"address": address, "label": labels.get(address, "")}
+        yield Activity(cursor, details)

@@ -1,0 +1,62 @@
+"""Options and set-up that the commands about money share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import click
+
+from assent._client.fees import Fee
+from assent._client.state import SyncedWallet, synced_wallet
+from assent._client.values import rate_kvb
+from assent.cli.call import Call
+from assent.cli.known_wallet import known_wallet
+
+__all__ = ["fee_of", "fee_options", "wait_option", "wallet_option", "watching"]
+
+_Command = Callable[..., None]
+
+wallet_option = click.option(
+    "--wallet", default="", metavar="NAME", help="Wallet to use, if there are several."
+)
+
+wait_option = click.option(
+    "--wait",
+    default="10m",
+    show_default=True,
+    metavar="DURATION",
+    help="How long to wait for approvals and for confirmation.",
+)
+
+
+def fee_options(within: int) -> Callable[[_Command], _Command]:
+    """Return a decorator that adds `--fee` and `--within`, with this default confirmation target."""
+    fee = click.option(
+        "--fee",
+        default="",
+        metavar="RATE",
+        help="Fee rate, such as 3sat/vB (default: estimated from recent blocks).",
+    )
+    target = click.option(
+        "--within",
+        type=click.IntRange(1, 1008),
+        default=within,
+        show_default=True,
+        metavar="BLOCKS",
+        help="Confirmation target for the fee estimate, in blocks.",
+    )
+    return lambda command: fee(target(command))
+
+
+def fee_of(fee: str, within: int = 6) -> Fee:
+    """Parse the values of `--fee` and `--within`."""
+    return Fee(rate_kvb(fee, "--fee") if fee else None, within)
+
+
+@contextmanager
+def watching(call: Call, name: str) -> Iterator[SyncedWallet]:
+    """Open and sync a wallet for a command that needs no passphrase."""
+    datadir = call.locate("client")
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, name)) as wallet:
+        yield wallet

@@ -1,0 +1,58 @@
+"""Print the result of a payment or of a dry run."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from assent._client.dry_run import Forecast, Preview
+from assent._client.payment import Deliver, PaymentResult
+from assent._client.signing_events import with_codes
+from assent._client.verdicts import decided
+from assent.cli.output import Output
+from assent.events import Level
+from cluster.messages.kinds import Decision
+from cluster.walletdb.states import OnChain
+from policy.profile.wording import sats
+
+__all__ = ["payment_printer", "print_preview"]
+
+_STATES = {
+    OnChain.CONFIRMED: "is confirmed",
+    OnChain.WAITING: "is unconfirmed; `assent history` shows it, and `assent bump` makes it faster",
+    OnChain.REPLACED: "was replaced by another transaction of the same coins, which `assent history` shows",
+    OnChain.UNKNOWN: "is not known on the chain",
+}
+
+_LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
+
+
+def payment_printer(output: Output) -> Deliver:
+    """Return the callback with which a payment workflow prints its result."""
+    return partial(_print_payment, output)
+
+
+def _print_payment(output: Output, result: PaymentResult) -> None:
+    output.give(result, f"{result.txid} {_STATES[result.state]}")
+
+
+def print_preview(output: Output, preview: Preview) -> None:
+    """Print each node's forecast on stderr, and the draft's summary on stdout."""
+    for forecast in preview.verdicts:
+        _print_forecast(output, forecast)
+    coins = f"{len(preview.coins)} coin{'s' if len(preview.coins) > 1 else ''}"
+    summary = output.amounts(f"{coins}, fee {sats(preview.fee_sats)}, change {sats(preview.change_sats)}")
+    outcome = f"nobody could be asked: {preview.trouble}" if preview.trouble else "nothing was paid"
+    output.give(preview, f"{summary}; {outcome}")
+
+
+def _print_forecast(output: Output, forecast: Forecast) -> None:
+    if forecast.decision is None:
+        output.talk(
+            f"  {forecast.node}: no answer (it is offline, runs an older release, or declines dry runs)"
+        )
+        return
+    decision = Decision[forecast.decision.upper()]
+    text = with_codes(decided(decision, forecast.codes), forecast.codes)
+    if decision is not Decision.REFUSE:
+        text += f"; its budget {'allows' if forecast.room_for_another else 'does not allow'} another like it"
+    output.talk(f"  {forecast.node}: {text}", _LEVELS.get(decision, Level.WARNING))
