@@ -6,11 +6,13 @@ import sys
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from cluster.errors import StateError
 from cluster.process.late_imports import LateImports
+from cluster.process.serving import answers
 
 PACKAGE = "late_example"
 
@@ -65,3 +67,11 @@ def test_a_module_that_does_not_load_fails_the_command(feature: Path, source: st
 def test_other_errors_are_not_hidden(feature: Path) -> None:
     with pytest.raises(KeyError), LateImports(feature.parents[1], [PACKAGE]).guarded():
         raise KeyError
+
+
+def test_a_command_whose_import_fails_takes_no_step() -> None:
+    driver, handler = Mock(), Mock()
+    handler.handle.side_effect = lambda *arguments: import_module("cluster.removed_by_an_upgrade")
+    with pytest.raises(StateError, check=lambda error: error.code == "restart-needed"):
+        answers(driver, handler, dict, {})({"do": "approve"})
+    driver.do.assert_not_called()
