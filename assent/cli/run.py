@@ -14,7 +14,7 @@ from assent._device.hardened_keys import load_keys
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.log import Log
 from cluster.machine.step import Notice, Question
-from cluster.process.gateway_config import GatewayConfig
+from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
 
@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from cluster.process.serving import Ready
 
 __all__ = ["coordinator", "node"]
-
-DEFAULT_GATEWAY = GatewayConfig().listen
 
 
 @click.group()
