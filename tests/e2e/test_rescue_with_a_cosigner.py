@@ -36,7 +36,7 @@ def test_nodes_rescue_it_by_files_and_the_cosigner_signs_last(tmp_path: Path) ->
         cluster.start(*NODES, more=("--rescue", f"home={where}"))
         sweep = ("rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB")
         told = cluster.run("home", *sweep, "--listen", where, passphrase=True)
-        assert (told.code, "--out writes it" in told.talk) == (2, True), told
+        assert (told.code, "with --out" in told.talk) == (2, True), told
         cluster.run("home", *sweep, "--out", str(file["sweep"])).need()
         exported = ("psbt", "export", str(file["sweep"]), "--out", str(file["export"]))
         assert cluster.run("home", *exported).need()["signers"] == ["home", "phone", "core"]
@@ -48,9 +48,9 @@ def test_nodes_rescue_it_by_files_and_the_cosigner_signs_last(tmp_path: Path) ->
         assert (half["state"], half["waits_for"]) == ("cosigning", ["core"])
         assert half["psbt"] == str(file["committed"].with_name("committed.cosign.psbt"))
         again = cluster.run("home", *gathers, passphrase=True)
-        assert (again.code, "with whoever signs last" in again.talk) == (2, True), again
+        assert (again.code, "assent psbt import" in again.talk) == (2, True), again
         early = cluster.run("home", "psbt", "import", str(half["psbt"]), "--tx")
-        assert (early.code, "whoever signs last has not" in early.talk) == (2, True), early
+        assert (early.code, "lacks the signatures" in early.talk) == (2, True), early
         cosigner.does("sign", Path(str(half["psbt"])), file["back"])
         final = cluster.run("home", "psbt", "import", str(file["back"]), "--tx").need()
     cosigner.end()

@@ -75,7 +75,7 @@ def test_a_node_shows_what_its_coordinator_signed_and_anybody_checks_the_file(
             assert (shown["code"], shown["proven"]) == (kind, True)
             given, talk = said(capsys, "export", id_, "--out", f"{kind}.json", *AT_NODE)
             assert given["file"] == f"{kind}.json"
-            assert "learns every address" in talk
+            assert "reveals every address" in talk
         _, twice = said(capsys, "export", kinds["order-false"], "--out", "order-false.json", *AT_NODE, code=3)
         assert "order-false.json" in twice, "no file is written over"
         said(capsys, "show", "00000000", *AT_NODE, code=2)

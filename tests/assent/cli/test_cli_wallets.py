@@ -67,7 +67,9 @@ def test_who_cannot_sign_together_is_told_who_can(wallet: Wallet) -> None:
     names = ("home", "phone", "core", "heir")
     route = wallet.routes[""]
     assert _quorum(wallet, route, names, ["core", "home"]) == {0, 2}
-    with pytest.raises(UsageError, match="who can: home, phone; home, core; phone, core"):
+    with pytest.raises(UsageError, match="home, phone; home, core; phone, core") as raised:
         _quorum(wallet, route, names, ["home", "heir"])
-    with pytest.raises(UsageError, match="bob is no participant"):
+    assert raised.value.code == "invalid-quorum"
+    with pytest.raises(UsageError, match="bob") as raised:
         _quorum(wallet, route, names, ["home", "bob"])
+    assert raised.value.code == "unknown-participant"

@@ -55,8 +55,8 @@ def test_what_cannot_go_stays_and_is_named(
     assert (facts["coins"], facts["left"], len(facts["left_out"]), facts["stay"]) == (3, 0, 31, 31)
     spend = read_spend(Path("x.psbt").read_bytes(), home.wallet.public)
     assert {coin.outpoint.txid[0] for coin in spend.inputs} == {0, 2, 33}
-    assert f"{'01' * 32}:0 was mined lately: it can be sent from block 303 on: left out" in said
-    assert f"{'03' * 32}:0 holds 1_725sat, and to send it costs 1_725sat: left out" in said
+    assert f"left out: {'01' * 32}:0 is an immature coinbase output, spendable from block 303" in said
+    assert f"left out: {'03' * 32}:0 holds 1_725sat, but spending it costs 1_725sat" in said
     assert "and 11 more are left out" in said
 
 

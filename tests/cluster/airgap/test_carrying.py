@@ -86,7 +86,7 @@ def test_a_pulled_stick_keeps_the_older_bundle(monkeypatch):
         ("in --page in", 3, "already exists"),
         ("in --out gone/x", 3, "no such folder"),
         ("in --out x --page x", 2, "same file"),
-        ("in --out -", 2, "--text prints"),
+        ("in --out -", 2, "use --text"),
         ("in --qr", 2, "needs a terminal"),
         ("in --camera notes", 2, "not both"),
         ("gone", 3, "no such file"),

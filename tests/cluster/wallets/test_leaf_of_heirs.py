@@ -118,5 +118,6 @@ def test_what_is_not_signed_by_all_or_by_others_is_not_finished(wallet: Wallet) 
     document.inputs[0].taproot_script_spend_signatures[key] = signature[:-1] + bytes([signature[-1] ^ 1])
     with pytest.raises((NoQuorum, BadRequest)):
         imported(wallet, document.serialize(), "ann")
-    with pytest.raises(UsageError, match="no node has signed this yet"):
+    with pytest.raises(UsageError) as raised:
         imported(wallet, psbt, "")
+    assert raised.value.code == "signatures-missing"

@@ -1,0 +1,57 @@
+"""The owner of an air-gapped signer can type an amount back in any form that a terminal or an invoice shows."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from assent._device.airgap.confirmation import AddressCheck, AmountCheck, NumberCheck, checks_for
+from assent.cli.terminal import btc_and_sat
+from cluster.messages.kinds import NO_ID
+from cluster.requests.subject import request_number
+
+
+@pytest.mark.parametrize("sats", [1, 546, 1_000, 123_456, 5_000_000, 100_000_000, 2_100_000_000_000_000])
+def test_either_half_of_a_displayed_amount_is_accepted(sats):
+    for half in btc_and_sat(sats).removesuffix(")").split(" ("):
+        assert AmountCheck(sats, 1).accepts(half)
+        assert not AmountCheck(sats + 1, 1).accepts(half)
+
+
+@pytest.mark.parametrize("typed", ["5_000_000sat", "0.05btc", "5000000", "5,000,000", "0.05"])
+def test_policy_notation_and_bare_numbers_are_accepted(typed):
+    assert AmountCheck(5_000_000, 1).accepts(typed)
+
+
+@pytest.mark.parametrize("typed", ["", "yes", "0.5", "0.05 sat", "5,000,000 BTC", "5,000 sat"])
+def test_another_amount_is_rejected(typed):
+    assert not AmountCheck(5_000_000, 1).accepts(typed)
+
+
+def test_an_address_needs_its_last_six_characters():
+    check = AddressCheck("bcrt1qabcdefgh", None)
+    assert [check.accepts(typed) for typed in ("CDE FGH", "defgh", "bcdefg")] == [True, False, False]
+
+
+def ticket(*amounts, said_no=False):
+    outputs = [SimpleNamespace(amount_sats=sats, address=f"address-{sats}") for sats in amounts]
+    spend = SimpleNamespace(outputs_to_others=outputs, sent_sats=sum(amounts), fee_sats=300)
+    return SimpleNamespace(
+        subject=SimpleNamespace(spend=spend),
+        request_id=NO_ID,
+        judgement=SimpleNamespace(number=False),
+        said_no=said_no,
+    )
+
+
+def test_a_batch_asks_for_its_sum_and_its_five_largest_payments():
+    total, *addresses = checks_for(ticket(1, 7, 3, 6, 5, 4, 2))
+    assert total == AmountCheck(28, 7)
+    assert addresses == [AddressCheck(f"address-{sats}", sats) for sats in (7, 6, 5, 4, 3)]
+
+
+def test_a_transaction_without_payees_asks_for_its_fee():
+    assert checks_for(ticket(0)) == [AmountCheck(300, 0)]
+
+
+def test_approving_after_a_rejection_needs_the_number():
+    assert checks_for(ticket(9, said_no=True))[-1] == NumberCheck(request_number(NO_ID))
