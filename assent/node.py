@@ -146,7 +146,7 @@ class Node(Process):
         """Return the payee lists that the active policies load from files."""
         from cluster.admin.policies import lists_in
 
-        return lists_in({"payees": self._call(requests.GetPayeeLists()).payees})
+        return lists_in(self._call(requests.GetPayeeLists()).payees)
 
     def describe_policy(self, wallet: str = "") -> replies.PolicyWords:
         """Return the active policy in plain English."""

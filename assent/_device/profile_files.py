@@ -1,4 +1,4 @@
-"""The profile files that commands are given: a profile, and the one that it extends, read and checked together."""
+"""Read and validate a profile file, together with the profile that it extends and its payee lists."""
 
 from __future__ import annotations
 
@@ -18,76 +18,80 @@ from policy.profile.tree import Mapping, Node, ProfileError, Scalar
 from policy.reading.profile import extends
 from taproot import Network
 
-__all__ = ["as_request", "first_policy", "profile_of", "profiles_of", "read_profile_files", "wall_ms"]
+__all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "wall_ms"]
 
 
-def read_profile_files(file: Path, base: Path | None, network: str | None, *, some: bool = False) -> Texts:
-    """The texts of a profile that loads and is for this network; ConfigError names file, line and path.
+def read_profile_files(
+    file: Path, base: Path | None, network: str | None, *, shared_base: bool = False
+) -> Texts:
+    """Read a profile file and check that it is valid and, unless `network` is None, for that network.
 
-    A file that extends NAME is read with `base`, or with NAME.yaml beside it; where the base is for `some` of several
-    files, this one may extend nothing.
+    A profile with `extends: NAME` is read with `base`, or else with NAME.yaml in its directory. With
+    `shared_base`, `base` serves several files, and this one need not extend it.
+
+    Raises ConfigError, which names the file, line and key.
     """
     text, payees = _read(file)
-    name = _extended(text, file)
+    name = _extended_name(text, file)
     if name is None:
-        if base is not None and not some:
-            raise UsageError(f"--base: {file} extends nothing")
+        if base is not None and not shared_base:
+            raise UsageError(
+                f"--base was given, but {file} has no `extends`; leave the option out", code="unused-base"
+            )
         texts = Texts(text, payees=payees)
     else:
-        below, more = _read(base or file.parent / f"{name}.yaml")
-        texts = Texts(text, below, (*payees, *more))
+        base_text, base_payees = _read(base or file.parent / f"{name}.yaml")
+        texts = Texts(text, base_text, (*payees, *base_payees))
     profile = profile_of(texts, str(file))
     if network is not None and profile.network.value != network:
-        raise ConfigError(f"{file}: this profile is for {profile.network.value}, and this node for {network}")
+        raise ConfigError(
+            f"{file}: this profile is for {profile.network.value}, but this node runs on {network}; "
+            "change its `network`",
+            code="wrong-network",
+        )
     return texts
 
 
 def profile_of(texts: Texts, file: str = "profile") -> Profile:
-    """The profile that texts describe; SettingsError names the file."""
+    """Parse a profile. Raise SettingsError, naming `file`, if it is invalid."""
     return profile_of_text(texts.text, file, texts.base, texts.payees)
 
 
-def as_request(do: str, texts: Texts, wallet: str) -> dict[str, object]:
-    """What a running node is asked about a profile."""
-    from cluster.admin.policies import lists_as_facts
-
-    request: dict[str, object] = {"do": do, "text": texts.text, "base": texts.base, "wallet": wallet}
-    return request | (lists_as_facts(texts.payees) if texts.payees else {})
-
-
 def _read(file: Path) -> tuple[str, PayeeLists]:
-    """A profile's text with the digests of the files of payees that it names, and those lists."""
+    """Return a profile's text with the digests of its payee files added, and the lists in those files."""
     text = read_settings_text(file)
     try:
-        network = Network(str(_at_top(parse_settings(text, str(file)), "network")))
+        network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))
     except (ProfileError, ValueError):
-        return text, NO_PAYEES  # reading the whole file says better what is wrong with it
+        return text, NO_PAYEES  # the full parse reports the problem more precisely
     return with_payee_lists(text, file.parent, network)
 
 
-def _at_top(tree: Node, key: str) -> object:
+def _top_level_value(tree: Node, key: str) -> object:
     entries = tree.entries if isinstance(tree, Mapping) else ()
-    return next((one.node.value for one in entries if one.key == key and isinstance(one.node, Scalar)), None)
+    return next(
+        (entry.node.value for entry in entries if entry.key == key and isinstance(entry.node, Scalar)), None
+    )
 
 
-def _extended(text: str, file: Path) -> str | None:
+def _extended_name(text: str, file: Path) -> str | None:
     try:
         return extends(parse_settings(text, str(file)))
     except ProfileError:
-        return None  # reading the whole file says better what is wrong with it
+        return None  # the full parse reports the problem more precisely
 
 
 def profiles_of(network: str) -> Profiles:
-    """Nothing in force yet, at a node of this network."""
+    """Return an empty set of policies for a node on this network."""
     return Profiles(profile_of_texts, network)
 
 
 def first_policy(texts: Texts, network: str) -> PolicyRecord:
-    """The record that puts a profile in force at a node that has none."""
+    """Return the record that makes a profile the first policy of a new node."""
     now_ms = wall_ms()
     return profiles_of(network).adopt(texts, NO_WALLET, at_ms=now_ms, policy_ms=now_ms)
 
 
 def wall_ms() -> int:
-    """The wall clock of this machine."""
+    """Return the current Unix time in milliseconds."""
     return time.time_ns() // 1_000_000

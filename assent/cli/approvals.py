@@ -1,102 +1,86 @@
-"""`assent pending`, `approve`, `refuse` and `clock`: what a node asks its owner, and what the owner says."""
+"""`assent pending`, `approve`, `refuse` and `clock`: list and answer the questions that a node has for its owner."""
 
 from __future__ import annotations
 
 import time
 
 import click
-from msgspec.structs import replace
 
-from assent.cli.asking import ask, hex_prefix, proven
+from assent._device.approvals import approve_matter, check_approval, only_match, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
-from assent.cli.output import foreign, words_table
+from assent.cli.output import Output, foreign, words_table
+from assent.cli.owner import confirm, hex_prefix, owner_signer
 from assent.cli.prompts import confirmed_by_user
-from cluster.admin.pending import (
-    AnswerTaken,
-    CopyAwaited,
-    Matter,
-    RequestShown,
-    WalletProposed,
-)
-from cluster.admin.replies import NodeStatus
-from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting, one_line
-from cluster.messages.states import Stage
-from cluster.peers.heads import UNPROVEN
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.pending import AnswerTaken, Matter, RequestShown, WalletProposed
+from cluster.errors import Refused, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.lending import kept_token
-from cluster.roster.roster import match_words
-from cluster.storage.datadir import DataDir
-from policy.judging.tags import ASK_NUMBER
 
 __all__ = ["approve", "clock", "pending", "refuse"]
-
-Found = dict[str, object]
-
-_HELPS = {
-    ASK_NUMBER: "say it again with --number and the number that the asking device shows",
-    UNPROVEN: "it goes on by itself once enough peers have answered; `assent status` says which, and what else helps",
-}
-"""What an owner can do, where their yes alone is not enough."""
 
 
 @click.command()
 @common
 def pending(call: Call) -> None:
-    """Show what waits for this node's owner, with the words of each proposed wallet."""
-    datadir = call.locate()
-    waiting = [
-        _with_words(about) for about in ask(datadir, {"do": "pending"}, dict[str, list[Matter]])["pending"]
-    ]
-    call.output.give(
-        {"pending": waiting},
-        "\n\n".join(_shown(about) for about in waiting) or "nothing waits for you",
-    )
+    """List the payments, wallets and policy changes that wait for your decision.
+
+    A proposed wallet is shown with its fingerprint, to compare with the other owners.
+
+    \b
+    Examples:
+      assent pending
+      assent pending --json
+    """
+    matters = [with_fingerprint(matter) for matter in Node(call.locate()).pending()]
+    text = "\n\n".join(_for_stdout(call.output, matter) for matter in matters)
+    call.output.give({"pending": matters}, text or "nothing waits for you")
 
 
 @click.command()
 @common
 @passphrase_options
-@click.option("--yes", is_flag=True, help="It was compared already: do not ask (for scripts).")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.option(
-    "--number", default="", help="The number that the asking device shows, where the policy wants it."
+    "--number", default="", help="The number that the requesting device shows, if the policy requires it."
 )
 @person_rescue
 @click.argument("subject", metavar="ID")
 def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) -> None:
-    """Say yes to the request or proposed wallet ID (at least 8 hex digits of it)."""
+    """Approve a payment request or a proposed wallet.
+
+    ID is at least the first 8 hex digits of an id from `assent pending`, or from `assent requests` on an approver's
+    device.
+
+    \b
+    Examples:
+      assent approve 3f9a1c07
+      assent approve 3f9a1c07 --number 42
+    """
     datadir = call.locate()
     if read_config(datadir).role == "person":
-        _as_person(call, subject, gatherer, yes=True, sure=yes)
+        _reply_as_approver(call, subject, gatherer, yes=True, sure=yes)
         return
-    _no_gatherer(gatherer)
-    about = _with_words(_find(datadir, subject))
-    call.output.talk(_shown(about))
-    if not yes and call.passphrase.asks:
-        question = (
-            "Compared with every other owner, and all the same? Type yes"
-            if isinstance(about, WalletProposed)
-            else "Type yes"
-        )
-        if not confirmed_by_user(question):
-            raise Refused("not approved; nothing was changed")
-    if isinstance(about, RequestShown) and about.number and not number and call.passphrase.asks:
-        number = click.prompt("The number that the asking device shows", err=True).strip()
-    answer = {"do": "answer", "id": about.id, "yes": True, "number": number}
-    reply = _unlocked(call, datadir, about, answer) or proven(call, datadir, answer, AnswerTaken)
-    _answered(call, reply, "approved")
-
-
-def _unlocked(call: Call, datadir: DataDir, about: Matter, answer: Found) -> AnswerTaken | None:
-    """What the node says to a yes from an unlocked terminal; None where it wants the passphrase."""
-    token = (
-        kept_token(datadir)
-        if isinstance(about, RequestShown) and about.unlocked and call.passphrase.asks
-        else ""
+    _reject_rescue_option(gatherer)
+    node = Node(datadir)
+    matter = with_fingerprint(_find(node, subject))
+    for text, level in _rows(matter):
+        call.output.talk(text, level)
+    interactive = call.passphrase.asks
+    if interactive and not yes and not confirmed_by_user(_question(matter)):
+        raise Refused("not approved; nothing was changed", code="not-confirmed")
+    if interactive and isinstance(matter, RequestShown) and matter.number and not number:
+        number = click.prompt("Number shown on the requesting device", err=True).strip()
+    reply = approve_matter(
+        node,
+        matter,
+        number,
+        get_token=lambda: kept_token(datadir) if interactive else b"",
+        get_signer=lambda: owner_signer(call, node),
     )
-    try:
-        return ask(datadir, {**answer, "token": token}, AnswerTaken) if token else None
-    except AuthenticationError:
-        return None
+    _print_result(call.output, reply, "approved", Level.APPROVAL)
+    check_approval(reply)
 
 
 @click.command()
@@ -105,97 +89,93 @@ def _unlocked(call: Call, datadir: DataDir, about: Matter, answer: Found) -> Ans
 @person_rescue
 @click.argument("subject", metavar="ID")
 def refuse(call: Call, *, subject: str, gatherer: str) -> None:
-    """Say no to the request or proposed wallet ID (at least 8 hex digits of it); a person's no is signed."""
+    """Reject a payment request or a proposed wallet.
+
+    ID is at least the first 8 hex digits of its id. A node's owner needs no passphrase; an approver does, because the
+    rejection is signed.
+
+    \b
+    Examples:
+      assent refuse 3f9a1c07
+    """
     datadir = call.locate()
     if read_config(datadir).role == "person":
-        _as_person(call, subject, gatherer, yes=False, sure=True)
+        _reply_as_approver(call, subject, gatherer, yes=False, sure=True)
         return
-    _no_gatherer(gatherer)
-    about = _find(datadir, subject)
-    reply = ask(datadir, {"do": "answer", "id": about.id, "yes": False}, AnswerTaken)
-    _answered(call, reply, "refused")
-
-
-def _as_person(call: Call, subject: str, gatherer: str, *, yes: bool, sure: bool) -> None:
-    """A person of the roster who is not a node's owner signs what they say."""
-    from assent.cli.people import answer
-
-    answer(call, subject, gatherer, yes=yes, sure=sure)
-
-
-def _no_gatherer(gatherer: str) -> None:
-    if gatherer:
-        raise UsageError("--rescue: a node is told who gathers by `assent node run --rescue`")
+    _reject_rescue_option(gatherer)
+    node = Node(datadir)
+    _print_result(call.output, node.refuse(_find(node, subject).id), "refused", Level.REFUSAL)
 
 
 @click.group()
 def clock() -> None:
-    """Confirm the clock that budgets go by, after a restart or a jump."""
+    """Confirm the system clock after a restart or a clock jump."""
 
 
 @clock.command("confirm")
 @common
 @passphrase_options
-@click.option("--yes", is_flag=True, help="Do not ask (for scripts).")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def clock_confirm(call: Call, *, yes: bool) -> None:
-    """Tell the node that its wall clock is right, so that budgets may go by it again."""
-    datadir = call.locate()
-    shown = time.strftime("%Y-%m-%d %H:%M:%S %Z")
-    call.output.talk(f"the clock of this machine says {shown}")
-    others = ask(datadir, {"do": "status"}, NodeStatus).clocks_say
-    if others:
-        call.output.talk(f"but {others}")
-    if not yes and call.passphrase.asks and not click.confirm("Is that right?", err=True):
-        raise Refused("not confirmed; nothing was changed")
-    reply = proven(call, datadir, {"do": "confirm-clock"}, dict[str, int])
-    call.output.give(reply, f"confirmed: {shown}")
+    """Confirm that this machine's clock is correct, so that the node's budgets refill again."""
+    node, local_time = Node(call.locate()), time.strftime("%Y-%m-%d %H:%M:%S %Z")
+    call.output.talk(f"this machine's clock shows {local_time}")
+    if disagreement := node.status().clocks_say:
+        call.output.talk(f"but {disagreement}", Level.WARNING)
+    confirm(call, "Is that the correct time?", "not confirmed", skip=yes)
+    call.output.give(node.confirm_clock(owner_signer(call, node)), f"confirmed: {local_time}")
 
 
-# What the node said.
+def _reply_as_approver(call: Call, subject: str, gatherer: str, *, yes: bool, sure: bool) -> None:
+    from assent.cli.people import answer
+
+    answer(call, subject, gatherer, yes=yes, sure=sure)
 
 
-def _find(datadir: DataDir, prefix: str) -> Matter:
-    """The one thing whose id starts so; UsageError for none, or more than one."""
-    wanted = hex_prefix(prefix, "assent pending")
-    found = ask(datadir, {"do": "find", "prefix": wanted}, dict[str, list[Matter]])["found"]
-    if not found:
-        raise UsageError(f"nothing of id {wanted} is known to this node; `assent pending` shows what waits")
-    if len(found) > 1:
-        raise UsageError(f"several ids start with {wanted}: give more of it")
-    return found[0]
+def _reject_rescue_option(gatherer: str) -> None:
+    if gatherer:
+        raise UsageError(
+            "--rescue is for approvers; on a node, use `assent node run --rescue`", code="wrong-role"
+        )
 
 
-def _with_words(about: Matter) -> Matter:
-    """Add the twelve words of a proposed wallet, computed here from the exact bytes of its charter."""
-    if isinstance(about, WalletProposed):
-        return replace(about, words=list(match_words("charter", bytes.fromhex(about.charter))))
-    return replace(about, charter=None) if isinstance(about, CopyAwaited) else about
+def _find(node: Node, typed_id: str) -> Matter:
+    prefix = hex_prefix(typed_id, "assent pending")
+    return only_match(node.find(prefix), prefix, "assent pending")
 
 
-def _shown(about: Matter) -> str:
-    rows = [f"{about.kind} {about.id}", *(f"  {one_line(line)}" for line in about.lines)]
-    if isinstance(about, RequestShown):
-        rows.insert(1, f"  wallet {about.wallet}, from client {about.client}, state {about.state}")
-        rows += [f"  note {foreign(about.note)}"] if about.note else []
-        rows += [f"  match words: {about.match_words}"] if about.match_words else []
-        rows += [f"  why: {one_line(reason)}" for reason in about.reasons]
-    if isinstance(about, WalletProposed) and about.words:
-        rows.append(words_table(about.words))
-    return "\n".join(rows)
+def _question(matter: Matter) -> str:
+    if isinstance(matter, WalletProposed):
+        return "Does every other owner see the same fingerprint? Type yes"
+    return "Approve? Type yes"
 
 
-def _answered(call: Call, reply: AnswerTaken, said: str) -> None:
-    about = reply.about
-    now = about.decision if isinstance(about, RequestShown) else about.state
-    call.output.give({"id": about.id, "answer": said, "state": about.state, "now": now}, f"{said} {about.id}")
-    if reply.answered and about.state in {Stage.FAILED, Stage.DECLINED}:
-        raise StateError("too late: this proposal has ended; it must be made again")
-    if reply.answered and isinstance(about, RequestShown) and about.decision != "approve":
-        raise _not_yet(about.decision, about.codes)
+def _rows(matter: Matter) -> list[tuple[str, Level]]:
+    """Return the lines that describe a matter, each with the level that sets its colour."""
+    warnings = (matter.warnings or ()) if isinstance(matter, RequestShown) else ()
+    rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
+    rows += [
+        (f"  {one_line(line)}", Level.WARNING if line in warnings else Level.INFO) for line in matter.lines
+    ]
+    if isinstance(matter, RequestShown):
+        rows.insert(
+            1, (f"  wallet {matter.wallet}, from client {matter.client}, state {matter.state}", Level.INFO)
+        )
+        rows += [(f"  note {foreign(matter.note)}", Level.INFO)] if matter.note else []
+        rows += [(f"  match words: {matter.match_words}", Level.INFO)] if matter.match_words else []
+        level = Level.REFUSAL if matter.decision == "refuse" else Level.WARNING
+        rows += [(f"  why: {one_line(reason)}", level) for reason in matter.reasons]
+    if isinstance(matter, WalletProposed) and matter.words:
+        rows.append((words_table(matter.words), Level.INFO))
+    return rows
 
 
-def _not_yet(state: str, codes: list[str]) -> Refused | Waiting:
-    """A yes that is not enough: what else the policy says, and what the owner can do about it."""
-    helps = "".join(f"; {_HELPS[code]}" for code in codes if code in _HELPS)
-    text = f"your yes is kept, but this node's policy still says {state} ({', '.join(codes)}){helps}"
-    return Refused(text) if state == "refuse" else Waiting(text)
+def _for_stdout(output: Output, matter: Matter) -> str:
+    return "\n".join(output.styled(output.amounts(text), level) for text, level in _rows(matter))
+
+
+def _print_result(output: Output, reply: AnswerTaken, answer: str, level: Level) -> None:
+    matter = reply.about
+    current = matter.decision if isinstance(matter, RequestShown) else matter.state
+    facts = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
+    output.give(facts, output.styled(f"{answer} {matter.id}", level))

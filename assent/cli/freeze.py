@@ -1,165 +1,123 @@
-"""`assent freeze` and `assent thaw`: stop a wallet at this node, or at every node, and let this one go on again."""
+"""`assent freeze` and `assent thaw`: stop and resume spending from a wallet."""
 
 from __future__ import annotations
 
-import os
-import time
 from collections.abc import Mapping, Sequence
 
 import click
-from msgspec.structs import replace
 
+from assent._client.freezes import freeze_as_approver, freeze_everywhere
 from assent._client.values import duration_s
-from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.people import LOOK_S, as_person
-from cluster.admin.replies import FreezeSaid, FrozenEverywhere, Hold, NodeWallet, Receipt
-from cluster.devices.person_freezes import FreezeView
-from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from assent.cli.output import Output
+from assent.cli.owner import confirm, owner_signer
+from assent.cli.people import as_person
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.replies import FreezeSaid, Receipt
+from cluster.errors import UsageError
 from cluster.process.config import read_config
-from cluster.process.device_connection import PersonConnection, now
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]
 
-HEARD_S = 15.0
-"""How long to wait until the nodes say what became of a freeze."""
+_wallet_option = click.option("--wallet", default="", help="Name of the wallet, if there are several.")
 
 
 @click.command()
 @common
 @passphrase_options
-@click.option("--wallet", default="", help="The wallet's name, where there is more than one.")
-@click.option("--everywhere", is_flag=True, help="At every node (at a person's device always).")
-@click.option("--for", "length", default="72h", show_default=True, help="How long, at the other nodes.")
+@_wallet_option
+@click.option(
+    "--everywhere", is_flag=True, help="Also freeze it at the other nodes. Implied on an approver's device."
+)
+@click.option(
+    "--for",
+    "length",
+    default="72h",
+    show_default=True,
+    help="Duration of the freeze at the other nodes, at most 30d.",
+)
 def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
-    """Refuse every spend of a wallet at this node until you thaw it, or at every node for a while.
+    """Stop all spending from a wallet, at this node or at every node.
 
-    Every node and person may freeze a wallet everywhere once in 30 days; each node holds it for as long as its own
-    policy lets others, and nobody can end it earlier. A rescue stays possible.
+    This node refuses every spend until you run `assent thaw`. Each node and approver may freeze a wallet everywhere
+    once in 30 days. The other nodes keep that freeze for as long as their own policies allow, and nobody can lift it
+    early. A rescue remains possible.
+
+    \b
+    Examples:
+      assent freeze
+      assent freeze --everywhere --for 24h
     """
-    wanted_ms = duration_s(length, "--for") * 1000
-    if not 0 < wanted_ms <= MAX_FREEZE_MS:
-        raise UsageError("--for: at most 30d")
+    duration_ms = duration_s(length, "--for") * 1000
+    if not 0 < duration_ms <= MAX_FREEZE_MS:
+        raise UsageError(f"--for: {length} is too long; a freeze lasts at most 30d", code="duration-too-long")
     datadir = call.locate()
     if read_config(datadir).role == "person":
-        _by_person(call, wallet, wanted_ms)
+        _freeze_as_approver(call, wallet, duration_ms)
         return
-    request = {"do": "freeze", "wallet": wallet, "everywhere_ms": wanted_ms if everywhere else 0}
-    reply = ask(datadir, request, FreezeSaid)
-    if everywhere:
-        reply = replace(reply, frozen_everywhere=_heard(call, reply.wallet))
-    _told(call, reply, "frozen")
+    node = Node(datadir)
+    reply = freeze_everywhere(node, wallet, duration_ms) if everywhere else node.freeze(wallet)
+    if everywhere and (spread := reply.frozen_everywhere) is not None:
+        _print_receipts(call.output, spread.taken, spread.not_heard_of)
+        if spread.not_heard_of:
+            call.output.talk("  this node keeps asking them; `assent status` shows who has not confirmed yet")
+    _print_result(call.output, reply, "frozen")
 
 
 @click.command()
 @common
 @passphrase_options
-@click.option("--wallet", default="", help="The wallet's name, where there is more than one.")
-@click.option("--yes", is_flag=True, help="Do not ask (for scripts).")
+@_wallet_option
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def thaw(call: Call, *, wallet: str, yes: bool) -> None:
-    """Let a frozen wallet spend again at this node, unless others froze it: that ends by itself, and only so."""
-    if not yes and call.passphrase.asks and not click.confirm("Let this wallet spend again?", err=True):
-        raise Refused("not thawed; nothing was changed")
-    reply = proven(call, call.locate(), {"do": "thaw", "wallet": wallet}, FreezeSaid)
-    _told(call, reply, "thawed")
+    """Lift your freeze of a wallet at this node.
+
+    A freeze by another node or an approver cannot be lifted; it lasts until it expires.
+
+    \b
+    Examples:
+      assent thaw
+    """
+    confirm(call, "Allow spending from this wallet again?", "not thawed", skip=yes)
+    node = Node(call.locate())
+    _print_result(call.output, node.thaw(wallet, owner_signer(call, node)), "thawed")
 
 
-def _told(call: Call, reply: FreezeSaid, what: str) -> None:
-    for hold in reply.frozen_by:
-        call.output.talk(f"  {hold.who} froze it as well: {_left(hold)} left, and nobody can end that")
-    call.output.give(reply, f"{what}: {reply.wallet}")
-
-
-def _left(hold: Hold | Receipt) -> str:
-    hours, rest = divmod(hold.left_ms // 60_000, 60)
-    return f"{hours}h{rest:02}min"
-
-
-def _heard(call: Call, name: str) -> FrozenEverywhere:
-    """Wait until the other nodes answer, and say so; this node goes on asking those that do not."""
-    datadir, ends_s = call.locate(), time.monotonic() + HEARD_S
-    while True:
-        wallets = ask(datadir, {"do": "wallets"}, dict[str, list[NodeWallet]])["wallets"]
-        [found] = [one.frozen_everywhere for one in wallets if one.name == name]
-        assert found is not None  # it was asked for just now
-        if not found.not_heard_of or time.monotonic() >= ends_s:
-            break
-        time.sleep(0.2)
-    _tell(call, found.taken, found.not_heard_of)
-    if found.not_heard_of:
-        call.output.talk("  this node goes on asking them; `assent status` shows who has taken it")
-    return found
-
-
-def _tell(call: Call, taken: Mapping[str, Receipt], missing: Sequence[str]) -> None:
-    for node, receipt in taken.items():
-        held = f"frozen, {_left(receipt)} left" if receipt.left_ms else "NOT FROZEN"
-        why = "" if receipt.code == "frozen" else f" ({receipt.code})"
-        call.output.talk(f"  {node}: {held}{why}")
-    for node in missing:
-        call.output.talk(f"  {node}: no answer; it may not be frozen")
-
-
-# A person's device.
-
-
-def _by_person(call: Call, name: str, wanted_ms: int) -> None:
-    with as_person(call) as (line, roster):
-        wallet = _wallet(line, name)
-        view, step = line.person.freeze(wallet, wanted_ms, now(), os.urandom(32))
-        line.send(step)
-        line.wait(lambda: view.answered, HEARD_S)
-    _give(call, view, roster)
-    if not view.stops_it:
-        raise Waiting(
-            f"too few nodes have it: {wallet.charter.t} of the others could still sign. Give the same command again, "
-            "and call their owners, who have `assent freeze`"
-        )
-    if view.liars < wallet.charter.t:
+def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
+    with as_person(call) as (connection, roster):
+        result = freeze_as_approver(connection, roster, wallet, duration_ms)
+    _print_receipts(call.output, result.taken, result.not_heard_of)
+    facts = {name: getattr(result, name) for name in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
+    call.output.give(facts, f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}")
+    result.check()
+    if result.liars < result.threshold:
         call.output.talk(
-            f"  it holds unless {view.liars} of them lie: give the same command again, or call the owners of the rest"
+            f"  the freeze holds unless {result.liars} of these nodes are dishonest; run this command again, "
+            "or ask the owners of the other nodes to run `assent freeze`",
+            Level.WARNING,
         )
 
 
-def _wallet(line: PersonConnection, name: str) -> Wallet:
-    """The wallet that is meant, as far as a coordinator shows it and this device can check it."""
-    person = line.person
-
-    def named() -> list[Wallet]:
-        return [one for one in person.wallets.values() if name in {"", one.charter.name}]
-
-    for _ in line.rounds():
-        if name and named():
-            break  # who freezes is in a hurry, and one that is named is known for good
-        line.send(person.look(set(), now(), os.urandom(32)))
-        line.wait(lambda: person.has_looked, LOOK_S)
-    found = named()
-    if not person.wallets and not person.has_listed:
-        raise PeerError(line.silence)
-    if not found:
-        raise StateError(f"no wallet {name} is known here" if name else "no wallet is known here yet")
-    if len(found) > 1:
-        raise UsageError(f"say which wallet: {', '.join(sorted(one.charter.name for one in found))}")
-    return found[0]
+def _print_result(output: Output, reply: FreezeSaid, action: str) -> None:
+    for hold in reply.frozen_by:
+        output.talk(
+            f"  {hold.who} also froze it: {_hours(hold.left_ms)} left, which nobody can shorten",
+            Level.WARNING,
+        )
+    output.give(reply, f"{action}: {reply.wallet}")
 
 
-def _give(call: Call, view: FreezeView, roster: Roster) -> None:
-    taken = {
-        roster.name_of(node): Receipt(receipt.code, receipt.left_ms)
-        for node, receipt in view.receipts.items()
-    }
-    members = [roster.name_of(member.identity) for member in view.wallet.charter.members]
-    missing = [member for member in members if member not in taken]
-    _tell(call, taken, missing)
-    name = view.wallet.charter.name
-    facts = {
-        "wallet": name,
-        "taken": taken,
-        "not_heard_of": missing,
-        "stopped": view.stops_it,
-        "liars": view.liars,
-    }
-    call.output.give(facts, f"{'frozen' if view.stops_it else 'NOT STOPPED'}: {name}")
+def _print_receipts(output: Output, receipts: Mapping[str, Receipt], silent: Sequence[str]) -> None:
+    for node, receipt in receipts.items():
+        state = f"frozen, {_hours(receipt.left_ms)} left" if receipt.left_ms else "NOT FROZEN"
+        reason = "" if receipt.code == "frozen" else f" ({receipt.code})"
+        output.talk(f"  {node}: {state}{reason}", Level.INFO if receipt.left_ms else Level.WARNING)
+    for node in silent:
+        output.talk(f"  {node}: no answer; it may not be frozen", Level.WARNING)
+
+
+def _hours(duration_ms: int) -> str:
+    hours, minutes = divmod(duration_ms // 60_000, 60)
+    return f"{hours}h{minutes:02}min"

@@ -1,12 +1,14 @@
-"""Command-line helpers for the owner of a running node: the passphrase prompt, and ids typed as a prefix."""
+"""Command-line helpers for the owner of a running node: prompts, and ids typed as a prefix."""
 
 from __future__ import annotations
 
+import click
+
 from assent.cli.call import Call
 from assent.node import Node, Signer
-from cluster.errors import UsageError
+from cluster.errors import Refused, UsageError
 
-__all__ = ["hex_prefix", "owner_signer"]
+__all__ = ["confirm", "hex_prefix", "owner_signer"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -16,6 +18,15 @@ def owner_signer(call: Call, node: Node) -> Signer:
     identity = seed.keys(node.datadir.network).identity()
     seed.wipe()
     return identity.sign
+
+
+def confirm(call: Call, question: str, outcome: str, *, skip: bool) -> None:
+    """Ask for confirmation, and raise Refused with `outcome` if the user declines.
+
+    Nothing is asked with `skip`, or if the passphrase comes from a file or descriptor.
+    """
+    if not skip and call.passphrase.asks and not click.confirm(question, err=True):
+        raise Refused(f"{outcome}; nothing was changed", code="not-confirmed")
 
 
 def hex_prefix(text: str, list_command: str, argument: str = "ID") -> str:

@@ -9,7 +9,7 @@ from functools import partial
 import click
 
 from assent._client import approver
-from assent._client.approver import LOOK_S, OpenRequest, WalletFirstSeen, find_shown
+from assent._client.approver import OpenRequest, WalletFirstSeen
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, foreign, words_table
@@ -22,7 +22,7 @@ from cluster.requests.confirmation_code import request_words
 from cluster.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
 
-__all__ = ["LOOK_S", "find_shown", "answer", "as_person", "requests"]
+__all__ = ["answer", "as_person", "requests"]
 
 
 @click.command()

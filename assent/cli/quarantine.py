@@ -1,4 +1,4 @@
-"""`assent quarantine`: a node whose records are an older copy, or a peer of which two live; how an owner ends it."""
+"""`assent quarantine`: show and end the signing stop after a rollback or a duplicated node."""
 
 from __future__ import annotations
 
@@ -6,67 +6,77 @@ from collections.abc import Mapping
 
 import click
 
-from assent.cli.asking import ask, proven
 from assent.cli.call import Call, common, passphrase_options
-from cluster.admin.replies import Heads, NodeStatus, PeerShown
-from cluster.errors import Refused
+from assent.cli.owner import confirm, owner_signer
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.replies import Heads, PeerShown
 from cluster.machine.clocks_apart import apart_words
 from cluster.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
 
-_LOST = """\
-Ending it means: you accept that records are lost. Every budget counts as used up until its window has passed.
-Look afterwards whether the policy (assent policy show), grants and freezes are the newest: what is old stays old."""
+_OWN_WARNING = """\
+By ending the quarantine, you accept that records are lost. Every budget counts as used up until its window has passed.
+Afterwards, check the policy (assent policy show), grants and freezes: changes in the lost records are not restored."""
 
-_DEALT = """\
-Ending it means: you know that only one process of this node runs, and that its owner has dealt with what was lost."""
+_PEER_WARNING = (
+    "End this only if you know that a single process of that node runs, "
+    "and that its owner has dealt with the lost records."
+)
 
-_NEXT_TIME = (
+_SET_AN_ANCHOR = (
     "    for next time: an anchor, and it starts alone (`anchor:` in config.yaml, docs/howto/run-a-node.md)"
 )
 
-ALL_RIGHT: Mapping[str, int] = {}
-"""No clock is wrong."""
+_NO_WRONG_CLOCKS: Mapping[str, int] = {}
 
-_ITS_DISK = "    or stop it, bring back the anchor that it last wrote, and start it again"
+_RESTORE_THE_ANCHOR = "    or stop it, bring back the anchor that it last wrote, and start it again"
 
 
 @click.group()
 def quarantine() -> None:
-    """Records that are an older copy: this node's own, or a peer's."""
+    """Inspect or end the signing stop that follows a rollback of a node's records."""
 
 
 @quarantine.command("show")
 @common
 def show(call: Call) -> None:
-    """Show whether this node's records are the newest, and how its peers stand."""
-    facts = ask(call.locate(), {"do": "status"}, NodeStatus)
-    call.output.give(facts.heads, "\n".join(head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)))
+    """Show whether this node's record log is up to date, and the state of its peers."""
+    status = Node(call.locate()).status()
+    call.output.give(
+        status.heads, "\n".join(head_lines(status.heads, status.clock_off_ms, status.wrong_clocks))
+    )
 
 
 @quarantine.command("end")
 @common
 @passphrase_options
-@click.option("--peer", default="", help="End what this node holds against that peer, instead of its own.")
-@click.option("--yes", is_flag=True, help="Do not ask (for scripts).")
+@click.option(
+    "--peer", default="", help="Name of a peer to trust again, instead of ending this node's own quarantine."
+)
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def end(call: Call, *, peer: str, yes: bool) -> None:
-    """Let this node sign again although records are lost; or with that peer again."""
-    call.output.talk(_DEALT if peer else _LOST)
-    if not yes and call.passphrase.asks and not click.confirm("End the quarantine?", err=True):
-        raise Refused("not ended; nothing was changed")
-    reply = proven(call, call.locate(), {"do": "end-quarantine", "peer": peer}, dict[str, object])
-    text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply['lineage']}"
-    call.output.give({"peer": peer, "ended": True, "lineage": reply["lineage"]}, text)
+    """Let this node sign again although records are lost. With --peer, let it sign with that peer again."""
+    call.output.talk(_PEER_WARNING if peer else _OWN_WARNING, Level.WARNING)
+    confirm(call, "End the quarantine?", "the quarantine was not ended", skip=yes)
+    node = Node(call.locate())
+    reply = node.end_quarantine(owner_signer(call, node), peer=peer)
+    text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply.lineage}"
+    call.output.give({"peer": peer, "ended": True, "lineage": reply.lineage}, text)
 
 
-def head_lines(heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, int] = ALL_RIGHT) -> list[str]:
-    """How record chains stand, in lines; a machine whose clock is wrong is not called a missing one."""
-    kept, rows = heads.quarantine, []
-    if kept is not None:
+def head_lines(
+    heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, int] = _NO_WRONG_CLOCKS
+) -> list[str]:
+    """Format the state of the record logs of a node and its peers. A wrong clock is reported as such, not as
+    silence.
+    """
+    rollback, rows = heads.quarantine, []
+    if rollback is not None:
         rows.append(
-            f"  QUARANTINE: {kept.records_here} records are here, and {kept.seen_by} knows of "
-            f"{kept.records_seen}: an older copy, so nothing is signed (docs/howto/a-restored-disk.md)"
+            f"  QUARANTINE: {rollback.records_here} records are here, and {rollback.seen_by} knows of "
+            f"{rollback.records_seen}: an older copy, so nothing is signed (docs/howto/a-restored-disk.md)"
         )
     elif not heads.settled and (clock_off_ms or wrong_clocks.keys() & set(heads.waits_of)):
         rows.append(
@@ -74,13 +84,13 @@ def head_lines(heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, i
         )
     elif not heads.settled:
         rows += _unproven_lines(heads)
-    unheard = "not to be heard by this clock" if clock_off_ms else ""
-    wrong = {name: f"its clock is {apart_words(ms)}" for name, ms in wrong_clocks.items()}
-    return rows + [_peer_line(peer, wrong.get(peer.name, unheard)) for peer in heads.peers]
+    own_clock_note = "not to be heard by this clock" if clock_off_ms else ""
+    clock_notes = {name: f"its clock is {apart_words(ms)}" for name, ms in wrong_clocks.items()}
+    return rows + [_peer_line(peer, clock_notes.get(peer.name, own_clock_note)) for peer in heads.peers]
 
 
 def _unproven_lines(heads: Heads) -> list[str]:
-    """What a node that may not be the newest waits for, and the ways out."""
+    """Format which replies an unproven node is waiting for, and what its owner can do."""
     count, peers = heads.waits_for, ", ".join(heads.waits_of)
     if not count:
         return ["  records unproven: nothing is signed for a few seconds more, in which its peers may object"]
@@ -90,7 +100,7 @@ def _unproven_lines(heads: Heads) -> list[str]:
         f"  records unproven: nothing is signed yet; missing answers: {peers} (anchor: {heads.anchor})",
         "    either start and connect them: then it goes on by itself",
         "    or end the wait: `assent quarantine end`; budgets then count as used up until their windows have passed",
-        _NEXT_TIME if heads.anchor == NO_ANCHOR.fault else _ITS_DISK,
+        _SET_AN_ANCHOR if heads.anchor == NO_ANCHOR.fault else _RESTORE_THE_ANCHOR,
     ]
 
 

@@ -1,144 +1,100 @@
-"""`assent status`: how a running node or coordinator stands, or what a client hears of the cluster."""
+"""`assent status`: show the state of a running node or coordinator, or of the cluster as a client sees it."""
 
 from __future__ import annotations
 
-import os
+import re
 from datetime import UTC, datetime
 
 import click
 from msgspec import Struct
 
+from assent._client.cluster_status import ClusterStatus, NodeHeard, cluster_status
 from assent._device.joining.awaited import awaited
-from assent.cli.asking import ask
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.output import Output
 from assent.cli.quarantine import head_lines
+from assent.events import Level
+from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
-from cluster.devices.client_views import NodeView
-from cluster.errors import PeerError
 from cluster.machine.clocks_apart import apart_words
 from cluster.messages.states import ChangeState, Stage, StoreState
-from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
-from cluster.requests.approvals import CLOCK_SKEW_MS
 
 __all__ = ["status"]
 
-ANSWER_S = 10.0
-
-WALLETS_S = 2.0
-"""How long to wait for a word on which wallets there are."""
+_ALARM = re.compile(
+    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED)\b"
+)
+_WARNING = re.compile(
+    r"\b(?:HIDDEN|UNREACHABLE|records unproven|drill is due|clock is|waiting for you: [1-9])"
+)
 
 
 @click.command()
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show how things stand: of this node or coordinator (running), or of the cluster (client)."""
+    """Show the state of this device: its wallets, policy, peers and alarms.
+
+    A node or coordinator must be running. On a client, the command asks the coordinators and needs the passphrase.
+
+    \b
+    Examples:
+      assent status
+      assent status --json
+    """
     datadir = call.locate()
-    joins = awaited(datadir)
-    if joins is not None and not process_at(datadir.control_socket):
-        call.output.give(*joins)
+    pairing = awaited(datadir)
+    if pairing is not None and not process_at(datadir.control_socket):
+        call.output.give(*pairing)
         return
     match read_config(datadir).role:
         case "client":
-            _cluster(call)
+            with as_client(call, pays=True) as client:
+                cluster, clock_warning = cluster_status(client)
+            _print(call.output, cluster, _client_lines(cluster, clock_warning))
         case "coordinator":
-            coordinator = ask(datadir, {"do": "status"}, CoordinatorStatus)
-            call.output.give(coordinator, "\n".join(_coordinator_lines(coordinator)))
+            coordinator = Coordinator(datadir).status()
+            _print(call.output, coordinator, _coordinator_lines(coordinator))
         case _:
-            node = ask(datadir, {"do": "status"}, NodeStatus)
-            call.output.give(node, "\n".join(_lines(node)))
+            node = Node(datadir).status()
+            _print(call.output, node, _lines(node))
 
 
-def _cluster(call: Call) -> None:
-    with as_client(call, pays=True) as client, client.line() as line:
-        view = line.client.cluster
-        if not line.wait(lambda: bool(view.nodes), ANSWER_S):
-            raise PeerError(line.silence)
-        search, step = line.client.look_for_wallets(now(), os.urandom(32))
-        line.send(step)
-        line.wait(lambda: search.answered, WALLETS_S)
-        to_take = len(search.listed - client.book.by_id.keys())
-        roster, clocks = client.party.need_roster(), line.client.clocks_apart(now())
-        right_ms = now().wall_ms - clocks.own_ms
-        nodes = [
-            _node_heard(roster.name_of(node), seen, right_ms)
-            for node, seen in view.nodes.items()
-            if roster.node(node) is not None
-        ]
-        book = client.book
-        coordinators = [
-            {"name": one.name, "endpoint": one.endpoint, "link": one.state} for one in line.coordinators()
-        ]
-        facts: dict[str, object] = {
-            "role": "client",
-            "name": client.party.config.name,
-            "network": roster.network,
-            "coordinator": line.where,
-            "coordinators": coordinators,
-            "nodes": nodes,
-            "wallets": [
-                {
-                    "name": name,
-                    "stage": found.stage,
-                    "drill_passed_ms": found.drilled_ms,
-                    "drill_due": is_drill_due(found.drilled_ms, now().wall_ms),
-                }
-                for name, found in book.wallets.items()
-            ],
-            "wallets_to_take": to_take,
-        }
-        facts["clock_off_ms"] = clocks.own_ms
-        rows = [f"client {client.party.config.name} on {roster.network}"]
-        rows += [f"  {clocks}"] if clocks.own_ms else []
-        rows += [f"  coordinator {one['name']} at {one['endpoint']}: {one['link']}" for one in coordinators]
-        rows += [_node_line(node) for node in nodes]
-        for name, found in book.wallets.items():
-            rows += [f"  wallet {name}: {found.stage}", *_drill_lines(found.drilled_ms)]
-        rows += (
-            [f"  wallets of the cluster that are not here: {to_take} (assent wallet take)"] if to_take else []
+def _print(output: Output, facts: Struct, rows: list[str]) -> None:
+    output.give(facts, "\n".join(output.styled(output.amounts(row), _level(row)) for row in rows))
+
+
+def _level(row: str) -> Level:
+    if _ALARM.search(row):
+        return Level.REFUSAL
+    return Level.WARNING if _WARNING.search(row) else Level.INFO
+
+
+def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
+    rows = [f"client {cluster.name} on {cluster.network}"]
+    rows += [f"  {clock_warning}"] if clock_warning else []
+    rows += [
+        f"  coordinator {entry.name} at {entry.endpoint}: {entry.link}" for entry in cluster.coordinators
+    ]
+    rows += [_node_line(node) for node in cluster.nodes]
+    for wallet in cluster.wallets:
+        rows += [f"  wallet {wallet.name}: {wallet.stage}", *_drill_lines(wallet.drill_passed_ms)]
+    if cluster.wallets_to_take:
+        rows.append(
+            f"  wallets of the cluster that are not here: {cluster.wallets_to_take} (assent wallet take)"
         )
-    call.output.give(facts, "\n".join(rows))
+    return rows
 
 
-class _NodeHeard(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A node as a client hears of it; what its heartbeat says is left out where there was none."""
-
-    name: str
-    reach: str
-    clock_off_ms: int | None = None
-    heartbeat_s: int | None
-    hidden: bool
-    records: int | None = None
-    policies: dict[str, str] | None = None
-    frozen: list[str] | None = None
-
-
-def _node_heard(name: str, seen: NodeView, wall_ms: int) -> _NodeHeard:
-    """What a node's own heartbeat says; too old, and somebody hides the newer ones or it is off."""
-    if seen.beat is None:
-        return _NodeHeard(name=name, reach=seen.reach, heartbeat_s=None, hidden=True)
-    age_ms = wall_ms - seen.beat.clock_ms
-    return _NodeHeard(
-        name=name,
-        reach=seen.reach,
-        clock_off_ms=seen.clock_off_ms(wall_ms),
-        heartbeat_s=max(0, age_ms // 1000),
-        hidden=age_ms > HIDDEN_AFTER_MS + CLOCK_SKEW_MS,
-        records=seen.beat.chain_height,
-        policies={one.wallet_id.hex(): one.policy_digest.hex() for one in seen.beat.wallets},
-        frozen=[one.wallet_id.hex() for one in seen.beat.wallets if one.frozen],
-    )
-
-
-def _node_line(node: _NodeHeard) -> str:
+def _node_line(node: NodeHeard) -> str:
     parts, off_ms = [node.reach], node.clock_off_ms
     if off_ms:
-        # Anyone who keeps its newer words from us could have it look so, too.
+        # A coordinator that withholds newer heartbeats would look the same as a slow clock.
         parts.append(
             f"its clock is {apart_words(off_ms)}: set it there; if it is right, it is HIDDEN from us"
         )
@@ -146,17 +102,19 @@ def _node_line(node: _NodeHeard) -> str:
         parts.append(f"signed heartbeat {node.heartbeat_s} s ago")
     parts += ["FROZEN"] if node.frozen else []
     if node.hidden and not off_ms:
-        new = "" if node.records is not None else ", or the coordinator has just started"
-        parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{new}")
+        alternative = "" if node.records is not None else ", or the coordinator has just started"
+        parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{alternative}")
     return f"  node {node.name}: {', '.join(parts)}"
 
 
 def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
     rows = _head_lines(facts)
     if facts.traffic:
-        rows.append("  letters: " + ", ".join(f"{count} {what}" for what, count in facts.traffic.items()))
+        rows.append("  messages: " + ", ".join(f"{count} {what}" for what, count in facts.traffic.items()))
     if facts.door is not None:
-        rows.append(f"  door for phones at {facts.door.where}: {', '.join(facts.door.phones) or 'none here'}")
+        rows.append(
+            f"  gateway for phones at {facts.door.where}: {', '.join(facts.door.phones) or 'none here'}"
+        )
         rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
@@ -175,16 +133,16 @@ def _lines(facts: NodeStatus) -> list[str]:
         everywhere = wallet.frozen_everywhere
         if everywhere is not None and everywhere.not_heard_of:
             rows.append(f"    frozen everywhere, but no answer of {', '.join(everywhere.not_heard_of)}")
-    for one in facts.policies:
-        whose = f", wallet {one.wallet}" if one.wallet else ""
-        rows.append(f"  policy {one.digest[:16]} in force, version {one.version}{whose}")
+    for policy in facts.policies:
+        scope = f", wallet {policy.wallet}" if policy.wallet else ""
+        rows.append(f"  policy {policy.digest[:16]} in force, version {policy.version}{scope}")
     if not facts.policies:
         rows.append("  NO POLICY in force: everything is refused (assent policy set FILE)")
     rows.append(f"  waiting for you: {facts.pending} (assent pending)")
-    open_ = sum(
+    open_changes = sum(
         change.state in {ChangeState.PENDING, ChangeState.CONSENTED} for change in facts.policy_changes
     )
-    rows += [f"  looser policies that wait: {open_} (assent policy changes)"] if open_ else []
+    rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
     rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.clock_in_doubt and not facts.clock_off_ms:
@@ -200,25 +158,30 @@ def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
 
 
 def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
-    """Requests, and bad letters: those that accuse somebody, and those that a bad network may cause."""
+    """Format the request counts, then invalid messages: those that prove a fault, and those that a bad network
+    can cause.
+    """
     counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
     rows = [f"  requests: {counts}"] if counts else []
-    rows += [f"  complaint about {one.about}: {one.code} ({one.count} times)" for one in facts.complaints]
+    rows += [
+        f"  complaint about {complaint.about}: {complaint.code} ({complaint.count} times)"
+        for complaint in facts.complaints
+    ]
     return rows + [
-        f"  dropped of {one.about}, as may happen: {one.code} ({one.count} times)" for one in facts.dropped
+        f"  dropped of {complaint.about}, as may happen: {complaint.code} ({complaint.count} times)"
+        for complaint in facts.dropped
     ]
 
 
 def _chain_lines(facts: NodeStatus) -> list[str]:
-    """What this node's own source says of the chain, where it has one."""
-    known, trouble = facts.chain, facts.chain_trouble
-    rows = [] if known is None or known.fault else [f"  the chain: block {known.height:_}, by {known.where}"]
-    rows += [f"  the chain: NOT BELIEVED ({known.fault})"] if known is not None and known.fault else []
+    """Format the state of the node's own chain backend, if it has one."""
+    chain, trouble = facts.chain, facts.chain_trouble
+    rows = [] if chain is None or chain.fault else [f"  the chain: block {chain.height:_}, by {chain.where}"]
+    rows += [f"  the chain: NOT BELIEVED ({chain.fault})"] if chain is not None and chain.fault else []
     return rows + ([f"  the chain: CANNOT BE ASKED: {trouble}"] if trouble else [])
 
 
 def _store_state(store: StoreShown) -> str:
-    """How the state store stands, in a few words."""
     finding = store.finding
     if finding is not None:
         return f"NOT FOLLOWED: {finding.text}"

@@ -1,1 +1,1 @@
-"""What a running node or coordinator answers to its owner's commands. Pure."""
+"""The requests, replies and handlers of the control socket. Nothing here does I/O."""

@@ -1,22 +1,19 @@
-"""What an app shows of a wallet, and a command makes itself: an address, what was signed here, a policy in words.
-
-Pure, and only ever shows.
-"""
+"""Read-only views for the phone app: receive addresses, signed spends, and the policy in plain English."""
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable
 
-from msgspec import Struct
-
-from cluster.admin.facts import called, text_of
+from cluster.admin.facts import called, no_policy
 from cluster.admin.pending import (
     InvoicePaid,
     Payment,
+    PolicyWeighed,
 )
 from cluster.admin.policies import diff_facts, wallet_named, weighed
-from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere
+from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
+from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import Texts
 from cluster.messages.states import Stage
@@ -24,59 +21,45 @@ from cluster.node.node import Node
 from cluster.records.journal import FinalRecord, SignedRecord, read
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
-from policy.explaining.prose import explain_profile
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
 
-__all__ = ["SCREEN_ACTS", "invoices_of", "payments_of", "screen"]
+__all__ = [
+    "describe_policy",
+    "invoices_of",
+    "payments_of",
+    "receive_address",
+    "signed_spends",
+    "weigh_policy",
+]
 
-SCREEN_ACTS = ("receive", "signed", "policy-words", "weigh-policy")
-
-NEWEST = 100
-"""How many spends are listed, the newest first."""
-
-Request = Mapping[str, object]
+MAX_SIGNED = 100
+"""The number of spends that `signed_spends` returns."""
 
 
-def screen(
-    node: Node, request: Request, records: Callable[[], Iterable[Record]]
-) -> dict[str, object] | Struct:
-    """Answer one of SCREEN_ACTS; a ClusterError when it cannot be."""
-    name = text_of(request, "wallet")
-    match request.get("do"):
-        case "receive":
-            return _address(_complete(node, name), request.get("index"))
-        case "signed":
-            return {"signed": _signed(called(name, node.keygen.wallets.values()), records())}
-        case "policy-words":
-            return _words(node, name)
-        case _:
-            texts = Texts(text_of(request, "text"), text_of(request, "base"))
-            found = weighed(node, texts, wallet_named(node, name))
-            direction, changes = diff_facts(found.diff, first=found.first)
-            return {
-                "digest": found.digest.hex(),
-                "waits": found.loosens,
-                "direction": direction,
-                "changes": changes,
-            }
+def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
+    """Compare a profile with the active policy. Raise StateError if the profile is invalid."""
+    weighing = weighed(node, Texts(request.text, request.base), wallet_named(node, request.wallet))
+    return PolicyWeighed(
+        weighing.digest.hex(), weighing.loosens, *diff_facts(weighing.diff, first=weighing.first)
+    )
 
 
 def payments_of(spend: Spend) -> list[Payment]:
-    """Whom a spend pays, and how much."""
-    return [_payment(one.payee, one.amount_sats, spend.network) for one in spend.outputs_to_others]
+    """Return the payee and amount of each output that leaves the wallet."""
+    return [_payment(output.payee, output.amount_sats, spend.network) for output in spend.outputs_to_others]
 
 
 def invoices_of(spend: Spend) -> list[InvoicePaid]:
-    """The Lightning invoices that a spend pays."""
+    """Return the Lightning invoices that a spend pays through swaps."""
     return [
         InvoicePaid(
-            one.swap.invoice.amount_sats,
-            one.amount_sats - one.swap.invoice.amount_sats,
-            one.swap.invoice.words,
-            one.swap.timeout,
+            output.swap.invoice.amount_sats,
+            output.amount_sats - output.swap.invoice.amount_sats,
+            output.swap.invoice.words,
+            output.swap.timeout,
         )
-        for one in spend.outputs
-        if one.swap is not None
+        for output in spend.outputs
+        if output.swap is not None
     ]
 
 
@@ -84,68 +67,85 @@ def _payment(script: bytes, amount_sats: int, network: Network) -> Payment:
     return Payment(payee_text(script, network) or f"script:{script.hex()}", amount_sats)
 
 
-def _complete(node: Node, name: str) -> Wallet:
-    """No address is shown before every owner has confirmed a copy of the backup."""
+def _complete_wallet(node: Node, name: str) -> Wallet:
+    """Return the named wallet. Raise StateError until every owner has confirmed a copy of its backup."""
     plan = called(
         name,
         [
-            one
-            for one in node.keygen.plans.values()
-            if one.stage in {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
+            candidate
+            for candidate in node.keygen.plans.values()
+            if candidate.stage in {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         ],
     )
     if plan.stage != Stage.COMPLETE:
-        raise StateError(f"wallet {plan.charter.name}: not every device has a copy of its backup yet")
+        raise StateError(
+            f"wallet {plan.charter.name} has no addresses until every device has confirmed a copy of its backup",
+            code="wallet-incomplete",
+        )
     return node.keygen.wallets[plan.charter.wallet_id]
 
 
-def _address(wallet: Wallet, index: object) -> AddressShown:
-    """The first address that is not known to be used, or the one of an index."""
+def receive_address(node: Node, request: GetAddress) -> AddressShown:
+    """Return the receive address at the requested index, or else the first one not known to be used."""
     import segno
 
-    at, end = wallet.next_receive, wallet.public.gap_end(RECEIVE, next_receive=wallet.next_receive)
-    if index is not None:
-        if not isinstance(index, int) or not 0 <= index < end:
-            raise UsageError(f"index must be a number below {end}: coins are looked for up to there")
-        at = index
-    address = wallet.public.address(WalletPath(RECEIVE, at))
-    drawn = segno.make(f"bitcoin:{address}".upper(), error="m", micro=False)
-    rows = tuple("".join("1" if cell else "0" for cell in row) for row in drawn.matrix)
-    return AddressShown(wallet.charter.name, wallet.charter.network, address, at, rows)
+    wallet = _complete_wallet(node, request.wallet)
+    index, gap_end = wallet.next_receive, wallet.public.gap_end(RECEIVE, next_receive=wallet.next_receive)
+    if request.index is not None:
+        if request.index >= gap_end:
+            raise UsageError(
+                f"index must be below {gap_end}: payments beyond the gap limit would not be found",
+                code="invalid-field",
+            )
+        index = request.index
+    address = wallet.public.address(WalletPath(RECEIVE, index))
+    qr_code = segno.make(f"bitcoin:{address}".upper(), error="m", micro=False)
+    rows = tuple("".join("1" if cell else "0" for cell in row) for row in qr_code.matrix)
+    return AddressShown(wallet.charter.name, wallet.charter.network, address, index, rows)
 
 
-def _signed(wallet: Wallet, records: Iterable[Record]) -> list[SignedHere]:
-    """What this node signed, once for each request; a signature for one may be used whenever its coins are unspent."""
-    found: deque[SignedRecord] = deque(maxlen=NEWEST)
-    known, final = set[bytes](), set[bytes]()
+def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) -> SignedSpends:
+    """Return the latest spends that this node signed, newest first and once for each request.
+
+    Unfinished ones are included, since a signature stays usable while its coins are unspent.
+    """
+    wallet = called(request.wallet, node.keygen.wallets.values())
+    latest: deque[SignedRecord] = deque(maxlen=MAX_SIGNED)
+    seen, final = set[bytes](), set[bytes]()
     for record in records:
         if record.wallet_id != wallet.wallet_id or record.kind not in {"signed", "final"}:
-            continue  # requests are large, and need not be read
-        kept = read(record)
-        if isinstance(kept, FinalRecord):
-            final.add(kept.request_id)
-        elif isinstance(kept, SignedRecord) and kept.request_id not in known:
-            known.add(kept.request_id)
-            found.append(kept)
+            continue  # skip parsing the large request records
+        entry = read(record)
+        if isinstance(entry, FinalRecord):
+            final.add(entry.request_id)
+        elif isinstance(entry, SignedRecord) and entry.request_id not in seen:
+            seen.add(entry.request_id)
+            latest.append(entry)
     network = Network(wallet.charter.network)
-    return [
+    spends = [
         SignedHere(
-            id=one.request_id.hex(),
-            at_ms=one.at_ms,
-            payments=tuple(_payment(script, sats, network) for script, sats in one.payments),
-            fee_sats=one.fee_sats,
-            client=one.initiator,
-            final=one.request_id in final,
+            id=spend.request_id.hex(),
+            at_ms=spend.at_ms,
+            payments=tuple(_payment(script, sats, network) for script, sats in spend.payments),
+            fee_sats=spend.fee_sats,
+            client=spend.initiator,
+            final=spend.request_id in final,
         )
-        for one in reversed(found)
+        for spend in reversed(latest)
     ]
+    return SignedSpends(spends)
 
 
-def _words(node: Node, name: str) -> PolicyWords:
-    """The policy in force for a wallet, sentence by sentence."""
-    wallet_id = wallet_named(node, name)
-    profile, kept = node.policies.profiles.profile_for(wallet_id), node.policies.profiles.in_force(wallet_id)
-    if profile is None or kept is None:
-        raise StateError("no policy is in force here, so everything is refused")
-    sentences = tuple(Sentence(one.part, one.text) for one in explain_profile(profile))
-    return PolicyWords(profile.name, profile.digest.hex(), kept.version, kept.policy_ms, sentences)
+def describe_policy(node: Node, request: DescribePolicy) -> PolicyWords:
+    """Return a wallet's active policy as sentences. Raise StateError if there is none."""
+    from policy.explaining.prose import explain_profile  # imported late: most nodes never need it
+
+    wallet_id = wallet_named(node, request.wallet)
+    profile, record = (
+        node.policies.profiles.profile_for(wallet_id),
+        node.policies.profiles.in_force(wallet_id),
+    )
+    if profile is None or record is None:
+        raise no_policy()
+    sentences = tuple(Sentence(sentence.part, sentence.text) for sentence in explain_profile(profile))
+    return PolicyWords(profile.name, profile.digest.hex(), record.version, record.policy_ms, sentences)

@@ -1,37 +1,40 @@
-"""`assent offline export` and `import` at a running node: it has the line to the coordinators, and only carries."""
+"""The node's part in `assent offline export` and `import`: it relays bundles to and from the coordinators."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-from msgspec import Struct
-
-from cluster.admin.facts import text_of
 from cluster.admin.replies import BundleJobStatus
+from cluster.admin.requests import GetBundleJob, StartBundleJob
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import BadMessage, decode, encode
 from cluster.messages.offline import BundleAsk
 from cluster.node.node import Node
 
-__all__ = ["BUNDLE_ACTS", "BundleJobStatus", "carry"]
-
-BUNDLE_ACTS = ("roster", "bundle-ask", "bundle-told")
+__all__ = ["poll_job", "start_job"]
 
 
-def carry(
-    node: Node, request: Mapping[str, object], now: Now, entropy: bytes
-) -> tuple[dict[str, object] | Struct, Step | None]:
-    """Answer one of BUNDLE_ACTS; a ClusterError when it cannot be."""
-    courier, step = node.courier, None
-    if request.get("do") == "roster":
-        return {"roster": encode(node.roster).hex()}, None
-    if request.get("do") == "bundle-ask":
-        try:
-            step = node.carry(decode(bytes.fromhex(text_of(request, "ask")), BundleAsk), now, entropy)
-        except (ValueError, BadMessage):
-            raise UsageError("this asks for no bundle, and holds no answer") from None
-    elif text_of(request, "errand") != courier.errand.hex():
-        raise StateError("another export or import began at this device: give this one again")
-    told = "" if courier.told is None else encode(courier.told).hex()
-    return BundleJobStatus(courier.errand.hex(), told, courier.is_done), step
+def start_job(node: Node, request: StartBundleJob, now: Now, entropy: bytes) -> tuple[BundleJobStatus, Step]:
+    """Relay a `BundleAsk`, replacing any earlier job. Raise UsageError if it is malformed or empty."""
+    try:
+        step = node.carry(decode(request.ask, BundleAsk), now, entropy)
+    except (ValueError, BadMessage):
+        raise UsageError(
+            "ask must be a bundle request or an air-gapped signer's reply", code="invalid-field"
+        ) from None
+    return _status(node), step
+
+
+def poll_job(node: Node, request: GetBundleJob) -> BundleJobStatus:
+    """Return the status of the current job. Raise StateError if the request names another."""
+    if request.errand != node.courier.errand.hex():
+        raise StateError(
+            "another export or import started on this device; run this command again",
+            code="bundle-job-replaced",
+        )
+    return _status(node)
+
+
+def _status(node: Node) -> BundleJobStatus:
+    courier = node.courier
+    best_reply = "" if courier.told is None else encode(courier.told).hex()
+    return BundleJobStatus(courier.errand.hex(), best_reply, courier.is_done)

@@ -1,13 +1,13 @@
-"""What the owner's commands ask of a running coordinator: it shows how things stand, and decides nothing."""
+"""Handle the control requests that a running coordinator receives."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from msgspec import Struct
 
-from cluster.admin.facts import called, complaints_shown, text_of
-from cluster.admin.replies import BackupFile, CoordinatorStatus, NodeReach, WalletMade
+from cluster.admin.facts import called, complaints_shown
+from cluster.admin.replies import BackupFile, CoordinatorStatus, CoordinatorWallets, NodeReach, WalletMade
+from cluster.admin.request_fields import Json
+from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets, by_verb
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.plans import Stage
@@ -15,38 +15,41 @@ from cluster.errors import UsageError
 from cluster.machine.step import Now, Step
 from cluster.wallets.backup import backup_of, write_backup
 
-__all__ = ["CoordinatorHandler"]
+__all__ = ["COORDINATOR_VERBS", "CoordinatorHandler"]
 
-Request = Mapping[str, object]
-Facts = dict[str, object]
-
+COORDINATOR_VERBS = by_verb(GetCoordinatorStatus, ListCoordinatorWallets, GetBackup)
 STATES = ("open", "final", "refused", "expired", "closed")
 
 
 class CoordinatorHandler:
-    """The owner's side of a running coordinator: it shows how things stand, and decides nothing."""
+    """The handler of a coordinator. All of its requests are read-only, because only nodes make decisions."""
 
     def __init__(self, coordinator: Coordinator, identity: bytes, roster_exact: bytes) -> None:
         self._coordinator = coordinator
         self._identity = identity
         self._roster_exact = roster_exact
 
-    def handle(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts | Struct, Step | None]:
-        """Answer one request."""
-        match request.get("do"):
-            case "status":
+    def handle(self, request: Json, now: Now, entropy: bytes) -> tuple[Struct, Step | None]:
+        """Answer one request. The step is always None."""
+        request_type = COORDINATOR_VERBS.get(str(request.get("do")))
+        match request_type and request_type.from_json(request):
+            case GetCoordinatorStatus():
                 return self._status(now), None
-            case "wallets":
-                makings = self._coordinator.keygen.makings.values()
-                made = [making for making in makings if making.stage in {Stage.MADE, Stage.COMPLETE}]
-                wallets = self._coordinator.keygen.wallets
-                return {"wallets": [wallet_facts(wallets[m.charter.wallet_id], m.stage) for m in made]}, None
-            case "backup":
-                return self._backup(text_of(request, "wallet")), None
+            case ListCoordinatorWallets():
+                return self._wallets(), None
+            case GetBackup(wallet):
+                return self._backup(wallet), None
             case _:
                 raise UsageError(
-                    "a coordinator does not know this command; nodes decide, not the coordinator"
+                    "a coordinator does not support this command; run it on a node", code="unknown-verb"
                 )
+
+    def _wallets(self) -> CoordinatorWallets:
+        keygen = self._coordinator.keygen
+        made = [making for making in keygen.makings.values() if making.stage in {Stage.MADE, Stage.COMPLETE}]
+        return CoordinatorWallets(
+            [wallet_facts(keygen.wallets[making.charter.wallet_id], making.stage) for making in made]
+        )
 
     def _status(self, now: Now) -> CoordinatorStatus:
         coordinator, roster = self._coordinator, self._coordinator.roster
@@ -57,8 +60,10 @@ class CoordinatorHandler:
             network=roster.network,
             records=coordinator.head.height,
             record_head=coordinator.head.hash.hex(),
-            nodes=tuple(NodeReach(one.name, coordinator.reach(one.identity, now)) for one in roster.nodes),
-            wallets=tuple(WalletMade(one.charter.name, one.stage, one.code) for one in makings),
+            nodes=tuple(
+                NodeReach(entry.name, coordinator.reach(entry.identity, now)) for entry in roster.nodes
+            ),
+            wallets=tuple(WalletMade(entry.charter.name, entry.stage, entry.code) for entry in makings),
             requests={state: counts.get(state, 0) for state in STATES},
             complaints=complaints_shown(coordinator.complaints.counts, roster),
             dropped=complaints_shown(coordinator.complaints.dropped, roster),

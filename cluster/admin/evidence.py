@@ -1,14 +1,15 @@
-"""What an owner is shown of the evidence in a machine's records, the same at a node and at a coordinator."""
+"""List and export the evidence of misbehaviour in a node's or coordinator's record log."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from msgspec.structs import asdict
 
-from cluster.admin.facts import text_of
-from cluster.admin.replies import EvidenceShown
+from cluster.admin.replies import EvidenceFile, EvidenceList, EvidenceShown
+from cluster.admin.request_fields import Json
+from cluster.admin.requests import GetEvidence
 from cluster.errors import StateError, UsageError
 from cluster.evidence.file import write_evidence
 from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
@@ -24,20 +25,20 @@ from curve import tagged_hash
 
 __all__ = ["EvidenceHandler", "Held"]
 
-KINDS_OF = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
-"""What a complaint about a coordinator's letter is called when it is proven."""
+_EVIDENCE_CODES = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
+"""The evidence code for a proven complaint about each kind of coordinator message."""
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A wallet of this machine, and its backup."""
+    """A wallet and its backup."""
 
     wallet: Wallet
     backup: Backup
 
 
 class EvidenceHandler:
-    """Lists the complaints that hold letters, and writes one out with all that it takes to check it."""
+    """The handler of the `evidence` verb. An exported file contains everything needed to verify the complaint."""
 
     def __init__(
         self,
@@ -45,55 +46,60 @@ class EvidenceHandler:
         roster: Roster,
         held: Callable[[bytes], Held | None],
     ) -> None:
-        """`held` gives a wallet of this machine by its id; any, for 32 zero bytes."""
+        """Create the handler. `held` looks up a wallet by id, and returns any wallet for an id of 32 zero bytes."""
         self._records = records
         self._roster = roster
         self._held = held
 
-    def handle(self, request: Mapping[str, object]) -> dict[str, object]:
-        """Answer `evidence`, with an `id` for the file of one, without for the list."""
-        wanted = text_of(request, "id")
-        found = [kept for kept in self._complaints() if kept.evidence]
-        if not wanted:
-            return {"evidence": [self._facts(kept) for kept in found]}
-        fitting = [kept for kept in found if _id(kept).startswith(wanted)]
-        if len(fitting) != 1:
-            raise UsageError(f"{len(fitting)} pieces of evidence fit {wanted}; see `assent evidence list`")
-        return {**asdict(self._facts(fitting[0])), "file": self._file(fitting[0]).decode()}
+    def handle(self, request: Json) -> EvidenceList | EvidenceFile:
+        """Return the evidence whose id starts with the request's `id`, or the whole list if `id` is empty."""
+        prefix = GetEvidence.from_json(request).id
+        complaints = [complaint for complaint in self._complaints() if complaint.evidence]
+        if not prefix:
+            return EvidenceList([self._facts(complaint) for complaint in complaints])
+        matches = [complaint for complaint in complaints if _id(complaint).startswith(prefix)]
+        if len(matches) != 1:
+            raise UsageError(
+                f"{len(matches)} pieces of evidence have an id that starts with {prefix}; see `assent evidence list`",
+                code="ambiguous-id" if matches else "unknown-id",
+            )
+        return EvidenceFile(**asdict(self._facts(matches[0])), file=self._file(matches[0]).decode())
 
     def _complaints(self) -> list[ComplaintRecord]:
-        found: list[ComplaintRecord] = []
+        complaints: list[ComplaintRecord] = []
         for record in self._records():
             entry = read(record) if record.kind in {"complaint", "peer-doubted"} else None
             if isinstance(entry, ComplaintRecord):
-                found.append(entry)
+                complaints.append(entry)
             elif isinstance(entry, PeerDoubted):
                 messages = (entry.older, entry.newer)
-                found.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
-        return found
+                complaints.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
+        return complaints
 
-    def _facts(self, kept: ComplaintRecord) -> EvidenceShown:
+    def _facts(self, complaint: ComplaintRecord) -> EvidenceShown:
         return EvidenceShown(
-            id=_id(kept),
-            about=self._roster.name_of(kept.about),
-            role=self._roster.role_of(kept.about),
-            code=_kind(kept),
-            at_ms=kept.at_ms,
+            id=_id(complaint),
+            about=self._roster.name_of(complaint.about),
+            role=self._roster.role_of(complaint.about),
+            code=_kind(complaint),
+            at_ms=complaint.at_ms,
         )
 
-    def _file(self, kept: ComplaintRecord) -> bytes:
-        header = open_inner(kept.evidence[-1], *Kind).header
-        held, messages = self._held(header.wallet_id), tuple(dict.fromkeys(kept.evidence))
-        if kept.code != FORKED:
+    def _file(self, complaint: ComplaintRecord) -> bytes:
+        header = open_inner(complaint.evidence[-1], *Kind).header
+        held, messages = self._held(header.wallet_id), tuple(dict.fromkeys(complaint.evidence))
+        if complaint.code != FORKED:
             messages = (*self._request(header.request_id), *messages)
         if held is None:
-            raise StateError("the wallet that it is about is not here any more")
+            raise StateError(
+                "cannot export the evidence: its wallet no longer exists here", code="unknown-wallet"
+            )
         receive, change = (min(index, MAX_INDEX) for index in held.wallet.next_indexes)
-        evidence = Evidence(_kind(kept), held.backup, receive, change, messages)
-        return write_evidence(evidence, self._roster.name_of(kept.about))
+        evidence = Evidence(_kind(complaint), held.backup, receive, change, messages)
+        return write_evidence(evidence, self._roster.name_of(complaint.about))
 
     def _request(self, request_id: bytes) -> tuple[SignedMessage, ...]:
-        """The client's letter that it is about, if it is here."""
+        """Return the client's signed request with this id, or an empty tuple if it is not stored."""
         for record in self._records():
             if record.kind == "request":
                 entry = read(record)
@@ -103,12 +109,12 @@ class EvidenceHandler:
         return ()
 
 
-def _kind(kept: ComplaintRecord) -> str:
-    """What it would be called as evidence: by the letter, where a machine went by what was wrong with it."""
-    if kept.code == FORKED:
+def _kind(complaint: ComplaintRecord) -> str:
+    """Return the evidence code, which depends on the kind of message, not on the fault that the complaint recorded."""
+    if complaint.code == FORKED:
         return FORKED
-    return KINDS_OF.get(open_inner(kept.evidence[-1], *Kind).header.kind, kept.code)
+    return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)
 
 
-def _id(kept: ComplaintRecord) -> str:
-    return tagged_hash("assent/evidence", encode(kept)).hex()[:16]
+def _id(complaint: ComplaintRecord) -> str:
+    return tagged_hash("assent/evidence", encode(complaint)).hex()[:16]

@@ -1,4 +1,4 @@
-"""What the owner's commands are shown of wallets and complaints, the same at a node and at a coordinator."""
+"""Wallet lookup, summaries and errors that nodes, coordinators and commands share."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Protocol, TypeVar
 
 from cluster.admin.replies import AddressesSaid, Complaint, GrantLeftHere, GrantShown
+from cluster.admin.request_fields import text_of
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
@@ -20,38 +21,39 @@ __all__ = [
     "complaints_shown",
     "grant_facts",
     "is_drill_due",
+    "no_policy",
+    "no_wallet",
+    "several_wallets",
     "text_of",
 ]
 
 
 class Chartered(Protocol):
-    """A wallet as a machine keeps it."""
+    """Any record of a wallet that has its charter."""
 
     @property
     def charter(self) -> Charter:
-        """What the wallet is to be."""
+        """The wallet's agreed parameters."""
 
 
 C = TypeVar("C", bound=Chartered)
 
 
-def called(name: str, made: Iterable[C]) -> C:
-    """The wallet of this name; where there is but one, it need not be named.
+def called(name: str, wallets: Iterable[C]) -> C:
+    """Return the wallet called `name`, or the only wallet if `name` is empty.
 
-    Raises:
-        StateError: there is none.
-        UsageError: there are several.
+    Raises StateError if none matches, and UsageError if several do.
     """
-    found = [one for one in made if name in {"", one.charter.name}]
-    if not found:
-        raise StateError(f"no wallet {name} exists here" if name else "no wallet exists here yet")
-    if len(found) > 1:
-        raise UsageError(f"say which wallet: {', '.join(one.charter.name for one in found)}")
-    return found[0]
+    matches = [wallet for wallet in wallets if name in {"", wallet.charter.name}]
+    if not matches:
+        raise no_wallet(name)
+    if len(matches) > 1:
+        raise several_wallets(wallet.charter.name for wallet in matches)
+    return matches[0]
 
 
 def addresses_said(wallet: Wallet) -> AddressesSaid:
-    """How far a wallet's coins are looked for, once somebody said which addresses are used."""
+    """Return a wallet's next unused indexes, and the ends of its gap-limit windows."""
     receive, change = wallet.next_indexes
     known = {"next_receive": receive, "next_change": change}
     looked_for = (wallet.public.gap_end(RECEIVE, **known), wallet.public.gap_end(CHANGE, **known))
@@ -59,19 +61,19 @@ def addresses_said(wallet: Wallet) -> AddressesSaid:
 
 
 def complaints_shown(counts: Mapping[tuple[bytes, str], int], roster: Roster) -> tuple[Complaint, ...]:
-    """Who sent what they should not have, and how often."""
+    """Return the number of complaints for each sender and code."""
     return tuple(Complaint(roster.name_of(who), code, count) for (who, code), count in counts.items())
 
 
 def is_drill_due(passed_ms: int | None, wall_ms: int) -> bool:
-    """Whether no drill went well for too long."""
+    """Return True if no drill has ever passed, or none within `DRILL_DUE_MS`."""
     return passed_ms is None or wall_ms - passed_ms >= DRILL_DUE_MS
 
 
 def grant_facts(
     grant: Grant, wallet: str, network: str, now_ms: int, here: GrantLeftHere | None = None
 ) -> GrantShown:
-    """What commands show of a grant, and what is left of it `here`, if that is known."""
+    """Summarize a grant. `here` is this node's remaining part of it, if known."""
     return GrantShown(
         id=grant.id.hex(),
         wallet=wallet,
@@ -87,33 +89,26 @@ def grant_facts(
     )
 
 
-def text_of(request: Mapping[str, object], key: str) -> str:
-    """A text that a request holds, "" where it does not; UsageError for anything else."""
-    value = request.get(key, "")
-    if not isinstance(value, str):
-        raise UsageError(f"{key} must be a text")
-    return value
+def no_wallet(name: str) -> StateError:
+    """Return the error for a wallet that does not exist. An empty `name` means that there are no wallets at all."""
+    text = (
+        f"no wallet {name} exists here; `assent wallets` lists the wallets"
+        if name
+        else "no wallet exists here yet"
+    )
+    return StateError(text, code="unknown-wallet" if name else "no-wallet")
 
 
-def bytes_in(request: Mapping[str, object], key: str) -> bytes:
-    """A field in hex; UsageError for anything else."""
-    try:
-        return bytes.fromhex(text_of(request, key))
-    except ValueError:
-        raise UsageError(f"{key} must be hex") from None
+def several_wallets(names: Iterable[str]) -> UsageError:
+    """Return the error for a command that names no wallet although several exist."""
+    return UsageError(
+        f"several wallets exist; choose one with --wallet: {', '.join(names)}", code="ambiguous-wallet"
+    )
 
 
-def index_in(request: Mapping[str, object], key: str) -> int:
-    """The index of an address; UsageError for anything else."""
-    value = request.get(key)
-    if not isinstance(value, int) or not 0 <= value < 2**31:
-        raise UsageError(f"{key} must be an index")
-    return value
-
-
-def id_in(request: Mapping[str, object], key: str) -> bytes:
-    """An id of 32 bytes; UsageError for anything else."""
-    value = bytes_in(request, key)
-    if len(value) != 32:
-        raise UsageError(f"{key} must be 32 bytes")
-    return value
+def no_policy() -> StateError:
+    """Return the error for a node without an active policy."""
+    return StateError(
+        "this node has no policy, so it refuses everything; set one with `assent policy set FILE`",
+        code="no-policy",
+    )

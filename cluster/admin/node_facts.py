@@ -1,4 +1,4 @@
-"""What a node's owner is shown of freezes: their own, what others froze here, and who took theirs."""
+"""Summarize a node's wallets, freezes, grants, peers and alarms for its owner."""
 
 from __future__ import annotations
 
@@ -41,16 +41,16 @@ __all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "walle
 
 
 def wallet_of_node(node: Node, judge: Judge, plan: Plan, now: Now) -> NodeWallet:
-    """A wallet, why it is frozen here, who else froze it and until when, and which nodes took this one's freeze."""
+    """Summarize a wallet, with its freezes, its rescue addresses and its last drill."""
     wallet_id, policy_ms, name_of = plan.charter.wallet_id, judge.budget_time(now), node.roster.name_of
     issued, drilled_ms = node.freezes.issued.get(wallet_id), node.drills.passed_ms.get(wallet_id)
-    held = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
+    holds = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
     return NodeWallet(
         **asdict(wallet_facts(node.keygen.wallets[wallet_id], plan.stage)),
-        rescue=rescue_places(judge, wallet_id),
+        rescue=_rescue_addresses(judge, wallet_id),
         frozen=judge.frozen(wallet_id),
         frozen_by_owner=bool(judge.holds.own(wallet_id)),
-        frozen_by=tuple(Hold(name_of(who), left_ms) for who, left_ms in held if left_ms),
+        frozen_by=tuple(Hold(name_of(who), left_ms) for who, left_ms in holds if left_ms),
         frozen_everywhere=None if issued is None else _everywhere(node, issued),
         drill_passed_ms=drilled_ms,
         drill_due=is_drill_due(drilled_ms, now.wall_ms),
@@ -59,21 +59,27 @@ def wallet_of_node(node: Node, judge: Judge, plan: Plan, now: Now) -> NodeWallet
 
 def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:
     name_of = node.roster.name_of
-    taken = {name_of(one): Receipt(got.code, got.left_ms) for one, got in issued.receipts.items()}
+    taken = {
+        name_of(peer): Receipt(receipt.code, receipt.left_ms) for peer, receipt in issued.receipts.items()
+    }
     return FrozenEverywhere(issued.wanted_ms, taken, tuple(map(name_of, node.freezes.missing(issued))))
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:
-    """What this node signed before that uses coins of this spend; only one of them can be mined."""
+    """Return the spends that this node signed earlier and that share an input with this one. Only one can confirm."""
     if not isinstance(judge, PolicyJudge):
         return ()
     coins = (coin.outpoint for coin in subject.spend.inputs)
-    found = judge.book_of(subject.wallet.wallet_id).conflicting(coins)
-    return tuple(Earlier(b.leaving_sats, b.fee_sats) for b in found if b.spend_id != subject.spend_id)
+    conflicts = judge.book_of(subject.wallet.wallet_id).conflicting(coins)
+    return tuple(
+        Earlier(booking.leaving_sats, booking.fee_sats)
+        for booking in conflicts
+        if booking.spend_id != subject.spend_id
+    )
 
 
-def rescue_places(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
-    """Where the policy in force lets a rescue of a wallet go: addresses, or `script:HEX` where there is none."""
+def _rescue_addresses(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
+    """Return the addresses to which the policy allows a rescue. A script without an address appears as `script:HEX`."""
     profile = judge.profiles.profile_for(wallet_id)
     if profile is None:
         return ()
@@ -84,20 +90,20 @@ def rescue_places(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
 
 
 def grants_facts(node: Node, judge: Judge, now: Now) -> list[GrantShown]:
-    """Every grant that was not ended, in the order in which they were made."""
-    return [_left_facts(kept, node, judge, now) for kept in judge.grants.all]
+    """Return the grants that have not been revoked, oldest first."""
+    return [_grant_with_remainder(stored, node, judge, now) for stored in judge.grants.all]
 
 
-def _left_facts(kept: Kept, node: Node, judge: Judge, now: Now) -> GrantShown:
-    wallet = node.keygen.wallets[kept.wallet_id]
-    left, here = judge.left_of(kept.grant, wallet), None
+def _grant_with_remainder(stored: Kept, node: Node, judge: Judge, now: Now) -> GrantShown:
+    wallet = node.keygen.wallets[stored.wallet_id]
+    left, here = judge.left_of(stored.grant, wallet), None
     if left is not None:
         here = GrantLeftHere(left.share.sum_sats, left.share.payments, left.sum_sats, left.payments)
-    return grant_facts(kept.grant, wallet.charter.name, node.roster.network, now.wall_ms, here)
+    return grant_facts(stored.grant, wallet.charter.name, node.roster.network, now.wall_ms, here)
 
 
 def heads_facts(node: Node, now: Now) -> Heads:
-    """How this node's own chain stands, its peers as they say themselves, and every alarm."""
+    """Return the state of this node's record log, the peers' own reports of theirs, and all alarms."""
     heads = node.heads
     return Heads(
         lineage=heads.lineage,
@@ -112,7 +118,7 @@ def heads_facts(node: Node, now: Now) -> Heads:
 
 
 def chain_shown(node: Node) -> ChainShown | None:
-    """What this node's own source says of the chain; None where it has none, or it has not spoken yet."""
+    """Return the chain tip that the node's own backend reports, or None if it has no backend or no report yet."""
     news = node.chain.news
     return (
         None if news is None else ChainShown(news.where, news.height, news.tip_ms // 1000, node.chain.fault)
@@ -120,11 +126,11 @@ def chain_shown(node: Node) -> ChainShown | None:
 
 
 def _quarantine(node: Node) -> Quarantined | None:
-    kept = node.heads.quarantine
-    if kept is None:
+    record = node.heads.quarantine
+    if record is None:
         return None
-    seen_by = "the anchor" if kept.by == NO_ID else node.roster.name_of(kept.by)
-    return Quarantined(kept.at_ms, kept.height, kept.seen_height, kept.seen_lineage, seen_by)
+    seen_by = "the anchor" if record.by == NO_ID else node.roster.name_of(record.by)
+    return Quarantined(record.at_ms, record.height, record.seen_height, record.seen_lineage, seen_by)
 
 
 def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
@@ -134,35 +140,35 @@ def _peer(node: Node, identity: bytes, peer: Peer, now: Now) -> PeerShown:
     if beat is None:
         return shown
     names = {wallet.wallet_id: wallet.charter.name for wallet in node.keygen.wallets.values()}
-    known = [(names[one.wallet_id], one) for one in beat.wallets if one.wallet_id in names]
+    known = [(names[entry.wallet_id], entry) for entry in beat.wallets if entry.wallet_id in names]
     return replace(
         shown,
         records=beat.chain_height,
         record_head=beat.chain_head.hex(),
         lineage=beat.lineage,
         clock_off_ms=beat.clock_ms - now.wall_ms,
-        policies={name: one.policy_digest.hex() for name, one in known},
-        frozen=tuple(name for name, one in known if one.frozen),
+        policies={name: entry.policy_digest.hex() for name, entry in known},
+        frozen=tuple(name for name, entry in known if entry.frozen),
     )
 
 
 def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
-    heads, name_of, look = node.heads, node.roster.name_of, "assent quarantine show"
+    heads, name_of, show_command = node.heads, node.roster.name_of, "assent quarantine show"
     if heads.quarantine is not None:
-        yield Alarm(ROLLBACK, name_of(node.me), look)
+        yield Alarm(ROLLBACK, name_of(node.me), show_command)
     elif not heads.settled:
-        yield Alarm(UNPROVEN, name_of(node.me), look)
+        yield Alarm(UNPROVEN, name_of(node.me), show_command)
     for identity, peer in node.beats.peers.items():
         if peer.doubt is not None:
-            yield Alarm(peer.doubt.code, name_of(identity), look)
+            yield Alarm(peer.doubt.code, name_of(identity), show_command)
         if peer.hidden:
-            yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner if it runs")
+            yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     for code in node.chain.alarms(now.wall_ms):
-        yield Alarm(code, name_of(node.me), "assent chain test, and assent history")
+        yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
 
 
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: Plan) -> BackupFile:
-    """The backup of a wallet whose key exists."""
+    """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]
     backup = backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values())

@@ -1,68 +1,32 @@
-"""What the owner's commands ask of a running node, and how they show whose commands they are.
+"""Handle the control requests that a running node receives.
 
-Pure: a request is a JSON object, the answer is one too, with the Step that the machine made of it, if any. What
-moves money or rules needs a proof: a signature by the node's own identity key over a fresh challenge and the whole
-request. Only who can open the sealed seed can make it, so the passphrase never travels and is checked all the same.
+There is no I/O here: a request is a JSON object, and the result is a reply and the `Step` that the caller must commit
+before sending it. A request that could release funds or loosen a rule needs the owner's proof, a signature by the
+node's identity key over a fresh challenge and the whole request. Only someone who can open the sealed seed can sign,
+so the passphrase is checked without being sent.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from functools import partial
-from itertools import islice
-from typing import Protocol
+from collections.abc import Callable, Iterable
+from typing import Any, Protocol
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from cluster.admin.app_views import SCREEN_ACTS, invoices_of, payments_of, screen
-from cluster.admin.bundles import BUNDLE_ACTS, carry
-from cluster.admin.facts import addresses_said, bytes_in, called, complaints_shown, id_in, index_in, text_of
-from cluster.admin.node_facts import (
-    backup_file_of,
-    chain_shown,
-    grants_facts,
-    heads_facts,
-    replaced_here,
-    wallet_of_node,
-)
-from cluster.admin.pending import (
-    ChangeOver,
-    CopyAwaited,
-    Matter,
-    PolicySet,
-    RequestShown,
-    WalletProposed,
-)
-from cluster.admin.policies import (
-    change_texts,
-    changes_shown,
-    diff_facts,
-    find_changes,
-    own_change,
-    policy_shown,
-    texts_in,
-    wallet_named,
-    weighed,
-)
-from cluster.admin.policy_tools import tool
+from cluster.admin import bundles, replies, requests
+from cluster.admin.facts import addresses_said, called
+from cluster.admin.node_facts import grants_facts, wallet_of_node
+from cluster.admin.node_queries import NodeQueries, Query
+from cluster.admin.pending import AnswerTaken, PolicySet
+from cluster.admin.policies import diff_facts, own_change, texts_in, wallet_named, weighed
 from cluster.admin.proofs import Challenges, proof_of
-from cluster.admin.replies import (
-    AddressesSaid,
-    BackupFile,
-    Copied,
-    FreezeSaid,
-    GrantShown,
-    NodeStatus,
-    NodeWallet,
-)
-from cluster.admin.sessions import EACH_TIME, Sessions
-from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.admin.reports import ShadowSet
+from cluster.admin.request_fields import Json
+from cluster.admin.sessions import Sessions, passphrase_required
+from cluster.errors import StateError, UsageError
 from cluster.judge.judgement import Judge
 from cluster.judge.shadow import Drafting
-from cluster.machine.step import Now, Question, Step
-from cluster.messages.kinds import Decision
-from cluster.messages.states import Stage
+from cluster.machine.step import Now, Step
 from cluster.node.node import Node
 from cluster.node.owner_commands import (
     AddressesUsed,
@@ -79,31 +43,24 @@ from cluster.node.owner_commands import (
     Thaw,
 )
 from cluster.node.plans import Plan
-from cluster.node.ticket import Ticket, TicketTrace
 from cluster.records.log import Record
-from cluster.requests.confirmation_code import request_words
-from policy.profile.spend_words import Unusual, describe
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["Handler", "NodeHandler", "proof_of"]
 
-Request = Mapping[str, object]
-Facts = dict[str, object]
-Answered = Facts | Struct
-
-MAX_FOUND = 16
-STATES = ("open", "may-be-signed", "refused", "closed", "final")
+Result = tuple[Struct, Step | None]
+Command = Callable[[Any, Now, bytes], Result]
 
 
 class Handler(Protocol):
-    """Where the owner's commands arrive."""
+    """The receiver of a process's control requests."""
 
-    def handle(self, request: Request, now: Now, entropy: bytes) -> tuple[Answered, Step | None]:
-        """Answer one request; raises a ClusterError, with nothing changed, when it cannot be."""
+    def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
+        """Return the reply and the step to commit first, if any. After a ClusterError, nothing has changed."""
 
 
 class NodeHandler:
-    """The owner's side of a running node."""
+    """The handler of a node. `NodeQueries` answers the read-only requests, and this class runs the others."""
 
     def __init__(
         self,
@@ -113,279 +70,134 @@ class NodeHandler:
         records: Callable[[], Iterable[Record]] = tuple,
         sessions: Sessions | None = None,
     ) -> None:
-        """`records` reads all of the node's records again, for what looks back; `sessions` are unlocked terminals."""
-        self._records = records
+        """Create the handler. `records` rereads the whole record log, and `sessions` holds the unlocked terminals."""
         self._node = node
-        self._roster_exact = roster_exact
         self._judge = judge
         self._challenges = Challenges(node.me)
         self._sessions = sessions or Sessions(node.me)
-        self._acts: dict[str, Callable[[Request, Now, bytes], tuple[Answered, Step | None]]] = {
-            "answer": self._answer,
-            "copy": self._copy,
-            "freeze": self._freeze,
-            "thaw": self._freeze,
-            "give-grant": self._give_grant,
-            "set-policy": self._set_policy,
-            "set-shadow": self._set_shadow,
-            "end-quarantine": self._end_quarantine,
-            "use-addresses": self._use_addresses,
-            **dict.fromkeys(BUNDLE_ACTS, partial(carry, node)),
+        self._view = NodeQueries(node, roster_exact, judge, records)
+        self._queries: dict[type[requests.Request[Any]], Query] = self._view.table()
+        self._commands: dict[type[requests.Request[Any]], Command] = {
+            requests.GetChallenge: self._challenge,
+            requests.Decide: self._decide,
+            requests.ConfirmCopy: self._confirm_copy,
+            requests.ConfirmClock: self._confirm_clock,
+            requests.FreezeWallet: self._freeze,
+            requests.ThawWallet: self._thaw,
+            requests.GiveGrant: self._give_grant,
+            requests.EndGrant: self._end_grant,
+            requests.SetPolicy: self._set_policy,
+            requests.SetShadow: self._set_shadow,
+            requests.EndQuarantine: self._end_quarantine,
+            requests.UseAddresses: self._use_addresses,
+            requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
         }
+        self.verbs = requests.by_verb(*self._queries, *self._commands)
 
-    def handle(self, request: Request, now: Now, entropy: bytes) -> tuple[Answered, Step | None]:
-        """Answer one request."""
-        match request.get("do"):
-            case "open":
-                live = [one for one in self._node.signing.tickets.live() if one.expires_at_ms >= now.wall_ms]
-                return {"open": [self._about_ticket(one) for one in live]}, None
-            case "challenge":
-                return {"challenge": self._challenges.fresh(now, entropy)}, None
-            case "end-grant":
-                grant_id = id_in(request, "id")
-                return {"id": grant_id.hex(), "ended": True}, self._send(GrantEnded(grant_id), now, entropy)
-            case "confirm-clock":
-                self._challenges.check(request, now)
-                return {"confirmed_ms": now.wall_ms}, self._send(ClockConfirmed(), now, entropy)
-            case str(do) if do in self._acts:
-                return self._acts[do](request, now, entropy)
-            case str(do) if do in SCREEN_ACTS:
-                return screen(self._node, request, self._records), None
-            case _:
-                return self._show(request, now), None
-
-    def _show(self, request: Request, now: Now) -> Answered:
-        match request.get("do"):
-            case "status":
-                return self._status(now)
-            case "pending":
-                return {"pending": [self._pending(question) for question in self._node.questions(now)]}
-            case "find":
-                return {"found": self._find(text_of(request, "prefix"), now)}
-            case "policy":
-                return {"policies": policy_shown(self._node)}
-            case "changes":
-                return {"changes": changes_shown(self._node, self._judge.budget_time(now))}
-            case "change-texts":
-                return change_texts(self._node, id_in(request, "id"))
-            case "wallets":
-                return {"wallets": self._wallets(now)}
-            case "grants":
-                return {"grants": grants_facts(self._node, self._judge, now)}
-            case "backup":
-                return self._backup(text_of(request, "wallet"))
-            case "policy-payees" | "explain" | "budgets" | "simulate" | "shadow-report":
-                return tool(self._node, self._judge, request, now, self._records)
-            case _:
-                raise UsageError("a running node does not know this command")
-
-    # What there is.
-
-    def _status(self, now: Now) -> NodeStatus:
-        node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()
-        clocks = node.beats.clocks_apart(now)
-        return NodeStatus(
-            role="node",
-            name=roster.name_of(node.me),
-            network=roster.network,
-            records=node.head.height,
-            record_head=node.head.hash.hex(),
-            clock_in_doubt=self._judge.clock_in_doubt,
-            heads=heads_facts(node, now),
-            policies=tuple(policy_shown(node)),
-            policy_changes=tuple(changes_shown(node, self._judge.budget_time(now))),
-            wallets=self._wallets(now),
-            pending=len(node.questions(now)),
-            notices=tuple(node.signing.tickets.notices),
-            requests={state: counts.get(state, 0) for state in STATES},
-            complaints=complaints_shown(node.complaints.counts, roster),
-            dropped=complaints_shown(node.complaints.dropped, roster),
-            clock_off_ms=clocks.own_ms,
-            wrong_clocks=dict(clocks.others),
-            clocks_say=str(clocks),
-            chain=chain_shown(node),
-        )
-
-    def _made(self) -> list[Plan]:
-        stages = {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
-        return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
-
-    def _wallets(self, now: Now) -> tuple[NodeWallet, ...]:
-        return tuple(wallet_of_node(self._node, self._judge, plan, now) for plan in self._made())
-
-    def _pending(self, question: Question) -> Matter | ChangeOver:
-        plan = self._node.plan(question.subject)
-        ticket = self._node.ticket(question.subject)
-        if plan is not None:
-            return self._about_plan(plan, question.lines)
-        if ticket is not None:
-            return self._about_ticket(ticket, question.lines)
-        return find_changes(self._node, question.subject.hex(), 0)[0]
-
-    def _about_plan(self, plan: Plan, lines: tuple[str, ...] = ()) -> Matter:
-        shown = CopyAwaited if plan.stage == Stage.MADE else WalletProposed
-        said = list(lines or self._node.keygen.question(plan).lines)
-        return shown(
-            plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, said, plan.exact.hex()
-        )
-
-    def _about_ticket(self, ticket: Ticket, lines: tuple[str, ...] = ()) -> RequestShown:
-        subject = ticket.subject
-        unusual = Unusual.of(subject.spend, replaced_here(self._judge, subject))
-        shown = RequestShown(
-            id=subject.request_id.hex(),
-            wallet=subject.wallet.charter.name,
-            state=ticket.state,
-            expires_at_ms=ticket.expires_at_ms,
-            lines=list(describe(subject.spend, unusual.replaces)),
-            warnings=list(unusual.lines()),
-            why=list(lines),
-            reasons=list(ticket.judgement.reasons),
-            decision=Decision(ticket.judgement.decision).name.lower(),
-            codes=list(ticket.judgement.codes),
-            number=ticket.judgement.number,
-            unlocked=ticket.judgement.unlocked,
-            client=self._node.roster.name_of(subject.client),
-            note=subject.note,
-            match_words=request_words(subject.request_id),
-            sent_sats=subject.spend.sent_sats,
-            fee_sats=subject.spend.fee_sats,
-            change_sats=subject.spend.change_sats,
-            payments=payments_of(subject.spend),
-            invoices=invoices_of(subject.spend) or None,
-        )
-        return replace(shown, **unusual.facts())
-
-    def _about_trace(self, trace: TicketTrace) -> RequestShown:
-        """What is known of a request that has ended: its PSBT is on disk, and is not read again."""
-        return RequestShown(
-            id=trace.request_id.hex(),
-            wallet=self._node.keygen.wallets[trace.wallet_id].charter.name,
-            state=trace.state,
-            expires_at_ms=trace.expires_at_ms,
-            lines=[],
-            why=[],
-            reasons=[],
-            decision=trace.decision.name.lower(),
-            codes=list(trace.judged),
-            client=self._node.roster.name_of(trace.client),
-        )
-
-    def _find(self, prefix: str, now: Now) -> list[Matter | ChangeOver]:
-        """Everything whose id starts so: wallets, requests and changes of policy, whatever state they are in."""
-        plans = [
-            self._about_plan(p) for i, p in self._node.keygen.plans.items() if i.hex().startswith(prefix)
-        ]
-        tickets = [
-            self._about_ticket(t)
-            for i, t in self._node.signing.tickets.whole.items()
-            if i.hex().startswith(prefix)
-        ]
-        ended = islice(self._node.signing.tickets.traces(prefix), MAX_FOUND)
-        traces = [self._about_trace(trace) for trace in ended]
-        changes = find_changes(self._node, prefix, self._judge.budget_time(now))
-        return [*plans, *tickets, *traces, *changes][:MAX_FOUND]
-
-    def _backup(self, name: str) -> BackupFile:
-        return backup_file_of(self._node, self._judge, self._roster_exact, called(name, self._made()))
-
-    # What the owner says.
-
-    def _answer(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts, Step | None]:
-        yes = request.get("yes") is True
-        subject = id_in(request, "id")
-        unlocked = yes and "token" in request
-        if unlocked:
-            self._check_unlocked(subject, request, now)
-        elif yes:
+    def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
+        """Authenticate, parse and run one request."""
+        request_type = self.verbs.get(str(request.get("do")))
+        if request_type is None:
+            raise UsageError(
+                "the running node does not support this command; if you upgraded Assent, restart the node",
+                code="unknown-verb",
+            )
+        if request_type.needs_proof:
             self._challenges.check(request, now)
-        number = text_of(request, "number") if "number" in request else ""
-        step = self._send(Answer(subject, yes, number, unlocked), now, entropy)
-        plan, ticket = self._node.plan(subject), self._node.ticket(subject)
-        if plan is not None:
-            return {"answered": yes, "about": self._about_plan(plan)}, step
-        if ticket is not None:
-            return {"answered": yes, "about": self._about_ticket(ticket)}, step
-        # Nothing else can be answered, or there would have been nothing to answer.
-        [change] = find_changes(self._node, subject.hex(), self._judge.budget_time(now))
-        return {"answered": yes, "about": change}, step
+        parsed = request_type.from_json(request)
+        if isinstance(parsed, requests.Decide) and parsed.yes:
+            self._authenticate_approval(parsed, request, now)
+        if request_type in self._queries:
+            return self._queries[request_type](parsed, now), None
+        return self._commands[request_type](parsed, now, entropy)
 
-    def _check_unlocked(self, subject: bytes, request: Request, now: Now) -> None:
-        """Without the passphrase there is only a yes that the policy asks for, in a tier that takes one."""
-        self._sessions.check(request, now)
-        ticket = self._node.ticket(subject)
+    def _authenticate_approval(self, approval: requests.Decide, request: Json, now: Now) -> None:
+        """Require the owner's proof, or a terminal's token if the policy tier of the request allows that."""
+        if approval.token is None:
+            self._challenges.check(request, now)
+            return
+        self._sessions.check_token(approval.token, now)
+        ticket = self._node.ticket(approval.id)
         if ticket is None or not ticket.judgement.unlocked:
-            raise AuthenticationError(EACH_TIME)
+            raise passphrase_required()
 
-    def _freeze(self, request: Request, now: Now, entropy: bytes) -> tuple[FreezeSaid, Step | None]:
-        """To freeze needs no proof, as a no needs none; to thaw does."""
-        freezes = request.get("do") == "freeze"
-        if not freezes:
-            self._challenges.check(request, now)
-        plan = called(text_of(request, "wallet"), self._made())
-        wallet_id = plan.charter.wallet_id
-        everywhere_ms = request.get("everywhere_ms", 0)
-        if not isinstance(everywhere_ms, int) or not 0 <= everywhere_ms <= MAX_FREEZE_MS:
-            raise UsageError("everywhere_ms must be a length of time, at most 30 days")
-        said = Freeze(wallet_id, everywhere_ms) if freezes else Thaw(wallet_id)
-        step = self._send(said, now, entropy)
-        found = wallet_of_node(self._node, self._judge, plan, now)
-        held = (found.frozen_by_owner, found.frozen_by, found.frozen_everywhere)
-        return FreezeSaid(found.name, found.rescue, bool(found.frozen), *held), step
+    def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
+        return replies.Challenge(self._challenges.fresh(now, entropy)), None
 
-    def _copy(self, request: Request, now: Now, entropy: bytes) -> tuple[Copied, Step | None]:
-        wallet_id = id_in(request, "wallet_id")
-        shown = CopyShown(wallet_id, bytes_in(request, "acknowledgement"))
-        step = self._send(shown, now, entropy)
-        plan = next(plan for plan in self._made() if plan.charter.wallet_id == wallet_id)
-        return Copied(True, plan.stage), step
+    def _decide(self, request: requests.Decide, now: Now, entropy: bytes) -> Result:
+        by_token = request.yes and request.token is not None
+        step = self._run(Answer(request.id, request.yes, request.number or "", by_token), now, entropy)
+        return AnswerTaken(request.yes, self._view.matter(request.id, self._judge.budget_time(now))), step
 
-    def _give_grant(self, request: Request, now: Now, entropy: bytes) -> tuple[GrantShown, Step | None]:
-        self._challenges.check(request, now)
-        given = GrantGiven(bytes_in(request, "grant"), bytes_in(request, "signature"))
-        step = self._send(given, now, entropy)
+    def _confirm_copy(self, request: requests.ConfirmCopy, now: Now, entropy: bytes) -> Result:
+        step = self._run(CopyShown(request.wallet_id, request.acknowledgement), now, entropy)
+        plan = next(plan for plan in self._view.keyed_plans() if plan.charter.wallet_id == request.wallet_id)
+        return replies.Copied(True, plan.stage), step
+
+    def _confirm_clock(self, request: requests.ConfirmClock, now: Now, entropy: bytes) -> Result:
+        return replies.ClockConfirmation(now.wall_ms), self._run(ClockConfirmed(), now, entropy)
+
+    def _freeze(self, request: requests.FreezeWallet, now: Now, entropy: bytes) -> Result:
+        """Freeze a wallet. Like a rejection, this cannot release funds and so needs no proof."""
+        plan = called(request.wallet, self._view.keyed_plans())
+        if request.everywhere_ms > MAX_FREEZE_MS:
+            raise UsageError("everywhere_ms must be at most 30 days", code="invalid-field")
+        step = self._run(Freeze(plan.charter.wallet_id, request.everywhere_ms), now, entropy)
+        return self._freeze_state(plan, now), step
+
+    def _thaw(self, request: requests.ThawWallet, now: Now, entropy: bytes) -> Result:
+        plan = called(request.wallet, self._view.keyed_plans())
+        step = self._run(Thaw(plan.charter.wallet_id), now, entropy)
+        return self._freeze_state(plan, now), step
+
+    def _freeze_state(self, plan: Plan, now: Now) -> replies.FreezeSaid:
+        wallet = wallet_of_node(self._node, self._judge, plan, now)
+        freezes = (wallet.frozen_by_owner, wallet.frozen_by, wallet.frozen_everywhere)
+        return replies.FreezeSaid(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes)
+
+    def _give_grant(self, request: requests.GiveGrant, now: Now, entropy: bytes) -> Result:
+        step = self._run(GrantGiven(request.grant, request.signature), now, entropy)
         return grants_facts(self._node, self._judge, now)[-1], step
 
-    def _set_policy(self, request: Request, now: Now, entropy: bytes) -> tuple[PolicySet, Step | None]:
-        self._challenges.check(request, now)
+    def _end_grant(self, request: requests.EndGrant, now: Now, entropy: bytes) -> Result:
+        return replies.GrantEnd(request.id.hex(), True), self._run(GrantEnded(request.id), now, entropy)
+
+    def _set_policy(self, request: requests.SetPolicy, now: Now, entropy: bytes) -> Result:
         texts = texts_in(request)
-        wallet_id = wallet_named(self._node, text_of(request, "wallet"))
+        wallet_id = wallet_named(self._node, request.wallet)
         weighing = weighed(self._node, texts, wallet_id)
-        step = self._send(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)
+        step = self._run(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)
         pending = self._node.policies.own.pending.get(wallet_id)
-        facts = (weighing.digest.hex(), *diff_facts(weighing.diff, first=weighing.first))
+        summary = (weighing.digest.hex(), *diff_facts(weighing.diff, first=weighing.first))
         if weighing.loosens and pending is not None:
             change = own_change(self._node, pending, self._judge.budget_time(now))
-            return PolicySet(*facts, in_force=False, change=change), step
+            return PolicySet(*summary, in_force=False, change=change), step
         version = self._node.policies.profiles.version_for(wallet_id)
-        return PolicySet(*facts, in_force=True, version=version), step
+        return PolicySet(*summary, in_force=True, version=version), step
 
-    def _end_quarantine(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts, Step | None]:
-        self._challenges.check(request, now)
-        name = text_of(request, "peer")
-        found = [entry.identity for entry in self._node.roster.nodes if entry.name == name]
-        if name and not found:
-            raise UsageError(f"no node {name} is in the roster")
-        step = self._send(QuarantineEnded(found[0]) if name else QuarantineEnded(), now, entropy)
-        return {"peer": name, "lineage": self._node.heads.lineage}, step
-
-    def _use_addresses(self, request: Request, now: Now, entropy: bytes) -> tuple[AddressesSaid, Step | None]:
-        self._challenges.check(request, now)
-        wallet_id = called(text_of(request, "wallet"), self._made()).charter.wallet_id
-        used = AddressesUsed(wallet_id, index_in(request, "next_receive"), index_in(request, "next_change"))
-        step = self._send(used, now, entropy)
-        return addresses_said(self._node.keygen.wallets[wallet_id]), step
-
-    def _set_shadow(self, request: Request, now: Now, entropy: bytes) -> tuple[Facts, Step | None]:
-        """A draft in the shadow; without a text, none any more."""
-        self._challenges.check(request, now)
-        wallet_id = wallet_named(self._node, text_of(request, "wallet"))
+    def _set_shadow(self, request: requests.SetShadow, now: Now, entropy: bytes) -> Result:
+        wallet_id = wallet_named(self._node, request.wallet)
         texts = texts_in(request)
         draft = Drafting(texts.text, texts.base, wallet_id, texts.payees)
-        return {"shadow": bool(draft.text)}, self._send(draft, now, entropy)
+        return ShadowSet(bool(draft.text)), self._run(draft, now, entropy)
 
-    def _send(self, said: OwnerSays, now: Now, entropy: bytes) -> Step:
+    def _end_quarantine(self, request: requests.EndQuarantine, now: Now, entropy: bytes) -> Result:
+        peers = [entry.identity for entry in self._node.roster.nodes if entry.name == request.peer]
+        if request.peer and not peers:
+            raise UsageError(
+                f"the roster has no node {request.peer}; `assent quarantine show` lists the peers",
+                code="unknown-node",
+            )
+        step = self._run(QuarantineEnded(peers[0]) if request.peer else QuarantineEnded(), now, entropy)
+        return replies.QuarantineEnd(request.peer, self._node.heads.lineage), step
+
+    def _use_addresses(self, request: requests.UseAddresses, now: Now, entropy: bytes) -> Result:
+        wallet_id = called(request.wallet, self._view.keyed_plans()).charter.wallet_id
+        step = self._run(AddressesUsed(wallet_id, request.next_receive, request.next_change), now, entropy)
+        return addresses_said(self._node.keygen.wallets[wallet_id]), step
+
+    def _run(self, command: OwnerSays, now: Now, entropy: bytes) -> Step:
         try:
-            return self._node.answer(said, now, entropy)
-        except NothingToAnswer as nothing:
-            raise StateError(str(nothing)) from None
+            return self._node.answer(command, now, entropy)
+        except NothingToAnswer as error:
+            raise StateError(str(error), code="command-not-applicable") from None

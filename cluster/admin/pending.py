@@ -1,7 +1,7 @@
-"""What an owner can say yes or no to, as a node shows it: a request, a wallet, its backup, a change of policy.
+"""Replies about matters for the owner to decide: signing requests, wallets, backup copies and policy changes.
 
-As in `cluster.admin.replies`, the fields stand in the order of the JSON. A field that has its default is left out:
-the matter has ended, or the process is of release 1.
+Field names and order are those of the JSON. A field with its default value is omitted, as when the matter has
+ended or the process runs release 1.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 class InvoicePaid(Struct, frozen=True):
-    """What a swap pays on, what its provider keeps, and from which block its coins could come back."""
+    """A Lightning invoice paid through a swap, with the provider's fee and the height from which a refund is
+    possible.
+    """
 
     amount_sats: int
     provider_fee_sats: int
@@ -24,7 +26,7 @@ class InvoicePaid(Struct, frozen=True):
 
 
 class Payment(Struct, frozen=True):
-    """One payee of a spend; `script:HEX` where the script has no address."""
+    """A payment to one payee. `to` is an address, or `script:HEX` if the script has none."""
 
     to: str
     amount_sats: int
@@ -37,12 +39,16 @@ class _Matter(Struct, frozen=True, omit_defaults=True, tag_field="kind"):
 
     @property
     def kind(self) -> str:
-        """What the JSON calls it."""
+        """The value of the JSON field `kind`."""
         return str(self.__struct_config__.tag)
 
 
 class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
-    """A request; `number` says that a yes needs the number, and `unlocked` that it needs no passphrase."""
+    """A signing request.
+
+    `number` is True if an approval must include the number that the requesting device shows. `unlocked` is True
+    if an unlocked terminal may approve without the passphrase.
+    """
 
     expires_at_ms: int
     lines: list[str]
@@ -67,7 +73,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):
-    """A proposed wallet; the command computes the `words` from the charter."""
+    """A proposed wallet. The command computes its fingerprint, `words`, from the hex `charter`."""
 
     expires_at_ms: int
     lines: list[str]
@@ -76,7 +82,7 @@ class WalletProposed(_Matter, frozen=True, tag="wallet"):
 
 
 class CopyAwaited(_Matter, frozen=True, tag="copy"):
-    """A wallet that is made, and waits for a copy of its backup."""
+    """A wallet whose key exists, and whose owner has yet to confirm a copy of the backup."""
 
     expires_at_ms: int
     lines: list[str]
@@ -84,7 +90,7 @@ class CopyAwaited(_Matter, frozen=True, tag="copy"):
 
 
 class Difference(Struct, frozen=True):
-    """One thing in which two profiles differ; `line` is 0 where it stands on none."""
+    """One difference between two profiles. `line` is 0 if it has no line in the file."""
 
     direction: str
     path: str
@@ -93,12 +99,15 @@ class Difference(Struct, frozen=True):
 
     @classmethod
     def all_of(cls, diff: Diff) -> list[Difference]:
-        """Each of them, in the order of the file."""
-        return [cls(one.direction.value, one.path, one.line, one.text) for one in diff.changes]
+        """Return all differences of a comparison, in file order."""
+        return [cls(change.direction.value, change.path, change.line, change.text) for change in diff.changes]
 
 
 class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
-    """A change of policy: what this node's `own` still lacks, or how long another node's is announced."""
+    """A policy change: this node's `own`, with what it still needs, or one that another node announced.
+
+    An ended change has no `version`.
+    """
 
     version: int | None = None
     digest: str = ""
@@ -117,25 +126,18 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     can: list[str] | None = None
 
 
-class ChangeOver(_Matter, frozen=True, tag="policy-change"):
-    """A change that has ended; a command reads it as a `ChangeShown` without a version."""
-
-    lines: list[str]
-    own: bool
-
-
 Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
 
 
 class AnswerTaken(Struct, frozen=True):
-    """The owner's yes or no, and how its matter stands now."""
+    """The owner's decision (`answered` is True for an approval), and the resulting state of the matter."""
 
     answered: bool
     about: Matter
 
 
 class PolicySet(Struct, frozen=True, omit_defaults=True):
-    """A proposed profile: in force as this `version`, or waiting as this `change`."""
+    """The result of proposing a profile: it is either active as `version`, or pending as `change`."""
 
     digest: str
     direction: str

@@ -1,20 +1,20 @@
-"""What the owner's commands are told of policies: what is in force, what waits to be, and what others announced."""
+"""Summarize a node's active policies and pending policy changes, and parse the profiles in control requests."""
 
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
-from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
-from cluster.admin.facts import text_of
+from cluster.admin.facts import no_wallet
 from cluster.admin.pending import (
-    ChangeOver,
     ChangeShown,
     Difference,
 )
-from cluster.admin.replies import ChangeTexts, PolicyShown
+from cluster.admin.replies import ChangeTexts, PayeeFiles, PolicyShown
+from cluster.admin.requests import SetPolicy, SetShadow, Simulate
 from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import Texts, Weighing, texts_of
 from cluster.messages.kinds import NO_ID
@@ -26,9 +26,11 @@ from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import Terms
 from cluster.roster.roster import Roster
-from policy.comparing.diff import Diff
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining
+
+if TYPE_CHECKING:
+    from policy.comparing.diff import Diff
 
 __all__ = [
     "change_facts",
@@ -38,8 +40,7 @@ __all__ = [
     "find_changes",
     "kept_facts",
     "lists_in",
-    "lists_as_facts",
-    "lists_in_force",
+    "payee_files",
     "own_change",
     "policy_shown",
     "texts_in",
@@ -47,107 +48,110 @@ __all__ = [
     "weighed",
 ]
 
-Facts = dict[str, object]
 
-
-def kept_facts(kept: PolicyRecord, wallet: str | None) -> PolicyShown:
-    """A profile in force, as its record has it."""
-    digest, previous = kept.digest.hex(), None if kept.previous == NO_ID else kept.previous.hex()
-    return PolicyShown(wallet, kept.version, digest, kept.policy_ms, previous, kept.text, kept.base or None)
+def kept_facts(record: PolicyRecord, wallet: str | None) -> PolicyShown:
+    """Summarize a stored policy. `wallet` is None for the default policy."""
+    digest, previous = record.digest.hex(), None if record.previous == NO_ID else record.previous.hex()
+    return PolicyShown(
+        wallet, record.version, digest, record.policy_ms, previous, record.text, record.base or None
+    )
 
 
 def policy_shown(node: Node) -> list[PolicyShown]:
-    """The profiles in force, the one for all wallets first."""
-    kept = node.policies.profiles.kept
+    """Return the active policies, with the default policy first."""
+    records = node.policies.profiles.kept
     return [
-        kept_facts(kept[place], _wallet(node, place)) for place in sorted(kept, key=lambda i: i != NO_WALLET)
+        kept_facts(records[wallet_id], _wallet(node, wallet_id))
+        for wallet_id in sorted(records, key=lambda i: i != NO_WALLET)
     ]
 
 
-def texts_in(request: Mapping[str, object]) -> Texts:
-    """The profile in a command's request, with the lists in files that came with it; UsageError for bad ones."""
-    return Texts(text_of(request, "text"), text_of(request, "base"), lists_in(request))
+def texts_in(request: SetPolicy | SetShadow | Simulate) -> Texts:
+    """Return the profile and payee lists in a request. Raise UsageError if a list is invalid."""
+    return Texts(request.text, request.base, lists_in(request.payees or {}))
 
 
-def lists_in(facts: Mapping[str, object]) -> PayeeLists:
-    """Lists of payees as `lists_as_facts` says them; UsageError for anything else."""
+def lists_in(encoded: Mapping[str, str]) -> PayeeLists:
+    """Decode base64 payee lists keyed by their digests. Raise UsageError if a list is empty or its digest is wrong."""
     lists = list[tuple[bytes, bytes]]()
     try:
-        for digest, text in convert(facts.get("payees", {}), dict[str, str]).items():
+        for digest, text in encoded.items():
             data = b64decode(text, validate=True)
             if payees_digest(data).hex() != digest or not unpacked(data):
                 raise ValueError
             lists.append((bytes.fromhex(digest), data))
-    except (ValidationError, ValueError):
-        raise UsageError("payees must be lists by their digests") from None
+    except ValueError:
+        raise UsageError(
+            "payees must be base64 payee lists keyed by their digests", code="invalid-field"
+        ) from None
     return tuple(lists)
 
 
-def lists_as_facts(lists: PayeeLists) -> Facts:
-    """Lists of payees, each by its digest, as commands and nodes tell them to each other."""
-    return {"payees": {digest.hex(): b64encode(data).decode() for digest, data in lists}}
-
-
-def lists_in_force(node: Node) -> PayeeLists:
-    """Every list in a file that a profile in force names."""
-    return tuple(one for kept in node.policies.profiles.kept.values() for one in texts_of(kept).payees)
+def payee_files(node: Node) -> PayeeFiles:
+    """Return the payee lists that the active policies load from files."""
+    lists = (item for record in node.policies.profiles.kept.values() for item in texts_of(record).payees)
+    return PayeeFiles({digest.hex(): b64encode(data).decode() for digest, data in lists})
 
 
 def wallet_named(node: Node, name: str) -> bytes:
-    """The id of the wallet of this name; 32 zero bytes where no name is given."""
+    """Return the id of the wallet called `name`, or `NO_WALLET` if `name` is empty. Raise StateError if it is
+    unknown.
+    """
     if not name:
         return NO_WALLET
-    found = [w for w, wallet in node.keygen.wallets.items() if wallet.charter.name == name]
-    if not found:
-        raise StateError(f"no wallet {name} exists here")
-    return found[0]
+    matches = [wallet_id for wallet_id, wallet in node.keygen.wallets.items() if wallet.charter.name == name]
+    if not matches:
+        raise no_wallet(name)
+    return matches[0]
 
 
 def weighed(node: Node, texts: Texts, wallet_id: bytes) -> Weighing:
-    """What a profile would change; StateError when it does not load here."""
+    """Compare a profile with a wallet's active policy. Raise StateError if the profile is invalid on this node."""
     try:
         return node.policies.profiles.weigh(texts, wallet_id)
     except ValueError as error:
-        raise StateError(str(error)) from None
+        raise StateError(str(error), code="invalid-policy") from None
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:
-    """Which way a difference goes, and its lines; to begin with there is nothing to compare with."""
+    """Return the overall direction of a comparison and its differences, or `("first", [])` for a first policy."""
     return ("first", []) if first else (diff.direction.value, Difference.all_of(diff))
 
 
 def changes_shown(node: Node, now_ms: int) -> list[ChangeShown]:
-    """Every change that is pending here, then what the other nodes announced; `now_ms` is on the policy clock."""
-    own = [own_change(node, one, now_ms) for one in node.policies.own.pending.values()]
-    return [*own, *(_heard_change(node, one) for one in node.policies.heard.heard.values())]
+    """Return this node's pending changes, then those that other nodes announced. `now_ms` is on the policy clock."""
+    own = [own_change(node, change, now_ms) for change in node.policies.own.pending.values()]
+    return [*own, *(_heard_change(node, change) for change in node.policies.heard.heard.values())]
 
 
-def find_changes(node: Node, prefix: str, now_ms: int) -> list[ChangeShown | ChangeOver]:
-    """The changes whose id starts so, ended ones too."""
+def find_changes(node: Node, prefix: str, now_ms: int) -> list[ChangeShown]:
+    """Return the changes, including ended ones, whose id starts with `prefix`."""
     ended = [
-        ChangeOver(change_id.hex(), "", how.code, [], own=True)
-        for change_id, how in node.policies.own.ended.items()
+        ChangeShown(change_id.hex(), "", outcome.code, own=True, lines=[])
+        for change_id, outcome in node.policies.own.ended.items()
     ]
-    found: list[ChangeShown | ChangeOver] = [*changes_shown(node, now_ms), *ended]
-    return [one for one in found if one.id.startswith(prefix)]
+    changes = [*changes_shown(node, now_ms), *ended]
+    return [change for change in changes if change.id.startswith(prefix)]
 
 
 def change_texts(node: Node, change_id: bytes) -> ChangeTexts:
-    """Both texts of a change, with what they extend; StateError when no such change waits, here or elsewhere."""
+    """Return the old and new profile of a pending or announced change. Raise StateError if the id is unknown."""
     heard = node.policies.heard.heard.get(change_id)
     if heard is not None:
         change = heard.change
         return ChangeTexts(change.text, change.base, change.old_text, change.old_base, change.digest.hex())
     pending = node.policies.own.find(change_id)
     if pending is None:
-        raise StateError("no such change waits")
-    kept = node.policies.profiles.in_force(pending.terms.wallet_id)
-    old = ("", "") if kept is None else (kept.text, kept.base)
+        raise StateError(
+            "no pending policy change has this id; `assent policy changes` lists them", code="unknown-id"
+        )
+    record = node.policies.profiles.in_force(pending.terms.wallet_id)
+    old = ("", "") if record is None else (record.text, record.base)
     return ChangeTexts(pending.texts.text, pending.texts.base, *old, pending.terms.digest.hex())
 
 
 def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
-    """A change that is pending here."""
+    """Summarize one of this node's pending changes, with the consents and time that it still needs."""
     terms, handler = pending.terms, node.policies.own
     standing = handler.standing(pending, now_ms)
     missing = [*standing.missing]
@@ -159,8 +163,8 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         missing.append("a clock that is sure: `assent clock confirm`")
     try:
         diff = handler.diff(pending)
-        lines = [f"{one.direction.value}: {one.text}" for one in diff.changes]
-    except ValueError as error:  # another version of this program wrote it
+        lines = [f"{change.direction.value}: {change.text}" for change in diff.changes]
+    except ValueError as error:  # the profile was written for another release
         diff, lines = None, [f"its text no longer loads here: {error}"]
     return replace(
         change_facts(
@@ -193,7 +197,7 @@ def _heard_change(node: Node, heard: Heard) -> ChangeShown:
 def change_facts(
     terms: Terms, diff: Diff | None, roster: Roster, *, wallet: str | None, state: str
 ) -> ChangeShown:
-    """What nodes and people alike show of a change; there is no `diff` where its text cannot be read."""
+    """Summarize a change in the form that nodes and approvers share. `diff` is None if the profile cannot be parsed."""
     direction, changes = ("unreadable", []) if diff is None else diff_facts(diff)
     return ChangeShown(
         id=terms.id.hex(),
@@ -211,7 +215,7 @@ def change_facts(
 
 
 def _wallet(node: Node, wallet_id: bytes) -> str | None:
-    """A wallet's name; None for the profile that holds for all, the start of the id for one unknown here."""
+    """Return a wallet's name, the start of its id if it is unknown here, or None for the default policy."""
     if wallet_id == NO_WALLET:
         return None
     wallet = node.keygen.wallets.get(wallet_id)

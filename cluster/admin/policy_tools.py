@@ -1,28 +1,33 @@
-"""What the owner's commands are told of policies in words: why a verdict is so, what is left, what a draft would say.
+"""Read-only reports on a node's policy: explained verdicts, remaining budgets, simulations and shadow drafts.
 
-Pure, and only ever shows: nothing here changes what is in force.
+A running node imports this module only when its owner asks for one of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from itertools import islice
 
+from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.admin.facts import called, text_of
-from cluster.admin.policies import lists_as_facts, lists_in_force, texts_in
+from cluster.admin.facts import called, no_wallet
+from cluster.admin.policies import payee_files, texts_in
 from cluster.admin.reports import (
+    BudgetReport,
     BudgetShown,
     Dissent,
     DraftShown,
     GrantBudget,
     ReasonShown,
+    ShadowReport,
     Simulated,
     SurpriseShown,
+    Verdicts,
     VerdictShown,
     WalletBudgets,
 )
+from cluster.admin.requests import Explain, GetBudgets, GetPayeeLists, GetShadowReport, Simulate
 from cluster.errors import StateError
 from cluster.judge.history import history_of
 from cluster.judge.judgement import Judge
@@ -49,44 +54,41 @@ from policy.profile.wording import sats, shown
 from policy.trying.simulate import Report, simulate
 from policy.verdict import Outcome
 
-__all__ = ["report_facts", "simulated", "tool"]
+__all__ = ["PolicyQuery", "answer_query", "report_facts", "simulated"]
 
-Facts = dict[str, object]
-Request = Mapping[str, object]
+PolicyQuery = Explain | GetBudgets | GetPayeeLists | GetShadowReport | Simulate
 Records = Callable[[], Iterable[Record]]
 
 MAX_FOUND = 8
-NEWEST = 500
-"""How many requests a running node tries a draft on: it signs nothing meanwhile."""
+MAX_SIMULATED = 500
+"""The number of requests that a running node replays. It is limited because the node signs nothing meanwhile."""
 
 
-def tool(node: Node, judge: Judge, request: Request, now: Now, records: Records) -> Facts | Simulated:
-    """Answer one request that only looks; a ClusterError when it cannot be."""
+def answer_query(node: Node, judge: Judge, request: PolicyQuery, now: Now, records: Records) -> Struct:
+    """Answer a read-only request about the policy. Raise StateError if the node does not use policy files."""
     if not isinstance(judge, PolicyJudge):
-        raise StateError("this node judges by no policy file, so there is nothing to tell")
-    match request.get("do"):
-        case "explain":
-            return {"found": _explain(node, judge, text_of(request, "prefix"), now)}
-        case "budgets":
-            named = _wallets(node, text_of(request, "wallet"))
-            return {"wallets": [_budgets(node, judge, wallet, now) for wallet in named]}
-        case "policy-payees":
-            return lists_as_facts(lists_in_force(node))
-        case "simulate":
-            return simulated(node, judge, texts_in(request), text_of(request, "wallet"), records, NEWEST)
-        case _:
-            return {"drafts": _shadow(node, judge.shadow)}
+        raise StateError(
+            "this node does not use policy files, so it has no policy to report on", code="no-policy"
+        )
+    match request:
+        case Explain(prefix):
+            return Verdicts(_explain(node, judge, prefix, now))
+        case GetBudgets(name):
+            return BudgetReport([_budgets(node, judge, wallet, now) for wallet in _wallets(node, name)])
+        case GetPayeeLists():
+            return payee_files(node)
+        case Simulate():
+            return simulated(node, judge, texts_in(request), request.wallet, records, MAX_SIMULATED)
+        case GetShadowReport():
+            return ShadowReport(_shadow(node, judge.shadow))
 
 
 def _wallets(node: Node, name: str) -> list[Wallet]:
-    """The wallet named, or all; StateError when there is none."""
-    found = [w for w in node.keygen.wallets.values() if name in {"", w.charter.name}]
-    if not found:
-        raise StateError(f"no wallet {name} exists here" if name else "no wallet exists here yet")
-    return found
-
-
-# Why a verdict is as it is.
+    """Return the wallet called `name`, or all wallets if `name` is empty. Raise StateError if there is none."""
+    wallets = [wallet for wallet in node.keygen.wallets.values() if name in {"", wallet.charter.name}]
+    if not wallets:
+        raise no_wallet(name)
+    return wallets
 
 
 def _explain(node: Node, judge: PolicyJudge, prefix: str, now: Now) -> list[VerdictShown]:
@@ -97,7 +99,7 @@ def _explain(node: Node, judge: PolicyJudge, prefix: str, now: Now) -> list[Verd
 
 
 def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> VerdictShown:
-    """Judged anew with what is known at this moment, so that every number is of now."""
+    """Evaluate a request again with the current facts, so that every amount and time in the explanation is current."""
     subject = ticket.subject
     profile = judge.profiles.profile_for(subject.wallet.wallet_id)
     facts = (
@@ -109,25 +111,25 @@ def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> Verdic
     if profile is None:
         text = "this node has no policy, so it refuses everything: `assent policy set FILE`"
         return VerdictShown(*facts, decision="refuse", codes=["policy-none"], reasons=[], lines=[text])
-    known = judge.facts(subject, node.signing.tickets.words(ticket, now.wall_ms), now)
-    found = judged(profile, known)
+    request_facts = judge.facts(subject, node.signing.tickets.words(ticket, now.wall_ms), now)
+    verdict = judged(profile, request_facts)
     return VerdictShown(
         *facts,
-        decision=found.outcome.name.lower(),
-        codes=list(found.codes),
-        reasons=[_reason(one) for one in explained(found, profile, known)],
-        lines=list(explain(found, profile, known)),
+        decision=verdict.outcome.name.lower(),
+        codes=list(verdict.codes),
+        reasons=[_reason(reason) for reason in explained(verdict, profile, request_facts)],
+        lines=list(explain(verdict, profile, request_facts)),
     )
 
 
-def _reason(one: Explained) -> ReasonShown:
+def _reason(reason: Explained) -> ReasonShown:
     return ReasonShown(
-        outcome=one.outcome.name.lower(),
-        tag=one.tag,
-        line=one.line,
-        profile=one.profile or None,
-        text=one.text,
-        advice=one.advice,
+        outcome=reason.outcome.name.lower(),
+        tag=reason.tag,
+        line=reason.line,
+        profile=reason.profile or None,
+        text=reason.text,
+        advice=reason.advice,
     )
 
 
@@ -145,44 +147,43 @@ def _trace(node: Node, trace: TicketTrace) -> VerdictShown:
     )
 
 
-# What is left.
-
-
-def _budgets(node: Node, judge: PolicyJudge, wallet: Wallet, now: Now) -> WalletBudgets | Facts:
+def _budgets(node: Node, judge: PolicyJudge, wallet: Wallet, now: Now) -> WalletBudgets:
     name, wallet_id = wallet.charter.name, wallet.wallet_id
     profile, clock = judge.profiles.profile_for(wallet_id), judge.reading(now)
     if profile is None:
-        return {"wallet": name, "budgets": [], "grants": [], "clock_in_doubt": clock.in_doubt, "digest": None}
-    known, book = judge.wallet_facts(wallet), judge.book_of(wallet_id)
-    askers = tuple(client.name for client in node.roster.clients)
-    found = budgets(profile, known, clock, book, askers)
-    grants = [_grant(grant, left_of(grant, profile, known, book)) for grant in judge.grants.of(wallet_id)]
+        return WalletBudgets(wallet=name, digest=None, clock_in_doubt=clock.in_doubt, budgets=[], grants=[])
+    wallet_facts, book = judge.wallet_facts(wallet), judge.book_of(wallet_id)
+    clients = tuple(client.name for client in node.roster.clients)
+    limits = budgets(profile, wallet_facts, clock, book, clients)
+    grants = [
+        _grant(grant, left_of(grant, profile, wallet_facts, book)) for grant in judge.grants.of(wallet_id)
+    ]
     return WalletBudgets(
         wallet=name,
         digest=profile.digest.hex(),
-        part_of=assumed(profile, known),
+        part_of=assumed(profile, wallet_facts),
         clock_in_doubt=clock.in_doubt,
-        budgets=[_budget(one) for one in found],
+        budgets=[_budget(limit) for limit in limits],
         grants=grants,
     )
 
 
-def _budget(one: Budget) -> BudgetShown:
+def _budget(budget: Budget) -> BudgetShown:
     return BudgetShown(
-        profile=one.profile,
-        tier=one.rule or None,
-        line=one.line,
-        measure=one.measure.key,
-        window=one.window,
-        whose=one.whose or None,
-        limit=one.limit,
-        part=one.part,
-        used=one.used,
-        left=one.left,
-        exhausted=one.exhausted,
-        more_in_ms=one.more_ms,
-        all_in_ms=one.all_ms,
-        lines=[shown(line, 400) for line in one.lines()],
+        profile=budget.profile,
+        tier=budget.rule or None,
+        line=budget.line,
+        measure=budget.measure.key,
+        window=budget.window,
+        whose=budget.whose or None,
+        limit=budget.limit,
+        part=budget.part,
+        used=budget.used,
+        left=budget.left,
+        exhausted=budget.exhausted,
+        more_in_ms=budget.more_ms,
+        all_in_ms=budget.all_ms,
+        lines=[shown(line, 400) for line in budget.lines()],
     )
 
 
@@ -203,13 +204,13 @@ def _grant(grant: Grant, left: GrantLeft) -> GrantBudget:
     )
 
 
-# What a draft would have said.
-
-
 def simulated(
     node: Node, judge: PolicyJudge, draft: Texts, name: str, records: Records, newest: int | None = None
 ) -> Simulated:
-    """The requests of one wallet, all or the `newest` so many, judged by a draft; a ClusterError when it cannot be."""
+    """Replay all requests of a wallet, or the `newest` few, against a draft profile.
+
+    Raises StateError if the draft or a record is invalid, and the errors of `called` for the wallet's name.
+    """
     wallet = called(name, node.keygen.wallets.values())
 
     def read(text: str, base: str, payees: PayeeLists = NO_PAYEES) -> Profile:
@@ -219,28 +220,28 @@ def simulated(
         events = history_of(records(), wallet, PolicyJudge(node.roster, node.me, read, Listed()), newest)
         report = simulate(read(draft.text, draft.base), events)
     except ValueError as error:
-        raise StateError(str(error)) from None
+        raise StateError(str(error), code="simulation-failed") from None
     return replace(report_facts(report), wallet=wallet.charter.name, newest=newest)
 
 
 def report_facts(report: Report) -> Simulated:
-    """What commands show of a replayed history."""
+    """Convert a simulation report to its reply."""
     return Simulated(
         requests=report.events,
-        said={one.name.lower(): report.said.get(one, 0) for one in Outcome},
-        would={one.name.lower(): report.would.get(one, 0) for one in Outcome},
+        said={item.name.lower(): report.said.get(item, 0) for item in Outcome},
+        would={item.name.lower(): report.would.get(item, 0) for item in Outcome},
         surprises=[
             SurpriseShown(
-                id=one.id,
-                at_ms=one.at_ms,
-                pays=[shown(line, 200) for line in one.lines],
-                said=one.said.name.lower(),
-                would=one.would.name.lower(),
-                signed=one.signed,
-                codes=list(one.codes),
-                reasons=list(one.reasons),
+                id=item.id,
+                at_ms=item.at_ms,
+                pays=[shown(line, 200) for line in item.lines],
+                said=item.said.name.lower(),
+                would=item.would.name.lower(),
+                signed=item.signed,
+                codes=list(item.codes),
+                reasons=list(item.reasons),
             )
-            for one in report.surprises
+            for item in report.surprises
         ],
     )
 
@@ -249,13 +250,13 @@ def _shadow(node: Node, shadow: Shadow) -> list[DraftShown]:
     return [
         DraftShown(
             wallet=None if wallet_id == NO_ID else _wallet_name(node, wallet_id),
-            since_ms=kept.at_ms,
-            text=kept.text,
-            base=kept.base or None,
+            since_ms=draft.at_ms,
+            text=draft.text,
+            base=draft.base or None,
             differences=shadow.count(wallet_id),
-            newest=[_difference(said) for said in shadow.said(wallet_id)],
+            newest=[_difference(verdict) for verdict in shadow.said(wallet_id)],
         )
-        for wallet_id, kept in shadow.drafts.items()
+        for wallet_id, draft in shadow.drafts.items()
     ]
 
 
@@ -264,12 +265,12 @@ def _wallet_name(node: Node, wallet_id: bytes) -> str:
     return wallet_id.hex()[:16] if wallet is None else wallet.charter.name
 
 
-def _difference(said: ShadowSaid) -> Dissent:
+def _difference(verdict: ShadowSaid) -> Dissent:
     return Dissent(
-        id=said.request_id.hex(),
-        at_ms=said.at_ms,
-        said=Decision(said.said).name.lower(),
-        would=Decision(said.decision).name.lower(),
-        codes=list(said.codes),
-        note=said.note,
+        id=verdict.request_id.hex(),
+        at_ms=verdict.at_ms,
+        said=Decision(verdict.said).name.lower(),
+        would=Decision(verdict.decision).name.lower(),
+        codes=list(verdict.codes),
+        note=verdict.note,
     )

@@ -1,4 +1,4 @@
-"""How a command shows that it is the owner's: a signature by the node's identity key over a fresh challenge."""
+"""Authenticate the owner's control requests by a signature of the node's identity key over a fresh challenge."""
 
 from __future__ import annotations
 
@@ -20,44 +20,48 @@ Facts = dict[str, object]
 PROOF_DOMAIN = b"assent/owner/v1\x00"
 
 CHALLENGE_LIFE_MS = 120_000
-"""How long a challenge is good for: the key derivation of a slow machine, and no more."""
+"""The lifetime of a challenge: just long enough for the passphrase's key derivation on a slow machine."""
 
 MAX_CHALLENGES = 16
-"""How many may be out at once; the oldest is forgotten first."""
+"""The maximum number of outstanding challenges. The oldest is dropped first."""
 
 
 def proof_message(request: Request) -> bytes:
-    """What a proof signs: the domain and the request whole, the proof itself left out."""
+    """Return the bytes that a proof signs: a domain tag, then the request without `proof` as JSON with sorted keys."""
     body = {key: value for key, value in request.items() if key != "proof"}
     return PROOF_DOMAIN + json.dumps(body, sort_keys=True, ensure_ascii=True).encode()
 
 
 def proof_of(request: Request, sign: Callable[[bytes], bytes]) -> Facts:
-    """The request with its proof; it must hold the challenge already."""
+    """Return the request with the owner's `proof` added. The request must already contain its `challenge`."""
     return {**request, "proof": sign(proof_message(request)).hex()}
 
 
 class Challenges:
-    """Each is good once, and not for long."""
+    """The outstanding challenges of a node. Each can be used once, within `CHALLENGE_LIFE_MS`."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
-        self._until: dict[str, int] = {}
+        self._expires_ms: dict[str, int] = {}
 
     def fresh(self, now: Now, entropy: bytes) -> str:
-        """Another challenge."""
+        """Issue a new challenge, in hex."""
         challenge = tagged_hash("assent/owner/challenge", entropy).hex()
-        self._until[challenge] = now.monotonic_ms + CHALLENGE_LIFE_MS
-        while len(self._until) > MAX_CHALLENGES:
-            self._until.pop(next(iter(self._until)))
+        self._expires_ms[challenge] = now.monotonic_ms + CHALLENGE_LIFE_MS
+        while len(self._expires_ms) > MAX_CHALLENGES:
+            self._expires_ms.pop(next(iter(self._expires_ms)))
         return challenge
 
     def check(self, request: Request, now: Now) -> None:
-        """AuthenticationError unless the request carries a proof over a challenge of ours that is still good."""
-        until = self._until.pop(str(request.get("challenge", "")), 0)
-        if until < now.monotonic_ms:
-            raise AuthenticationError("the challenge has expired; give the command again")
+        """Consume the request's challenge. Raise AuthenticationError unless it is live and the proof is the owner's."""
+        expires_ms = self._expires_ms.pop(str(request.get("challenge", "")), 0)
+        if expires_ms < now.monotonic_ms:
+            raise AuthenticationError(
+                "the challenge is unknown or has expired; run the command again", code="challenge-expired"
+            )
         try:
             VerifyKey(self._key).verify(proof_message(request), bytes.fromhex(str(request.get("proof", ""))))
         except (BadSignatureError, ValueError):
-            raise AuthenticationError("the proof is not this node's owner's") from None
+            raise AuthenticationError(
+                "the request is not signed by this node's owner", code="invalid-proof"
+            ) from None

@@ -1,7 +1,7 @@
-"""What a running node or coordinator answers to its owner's commands: the process and the command both use these.
+"""The replies of a running node or coordinator, shared by the process that sends them and the caller.
 
-The names and the order of the fields are those of the JSON. Every process of release 1 sends the fields that have no
-default; a field that comes later needs one, as an older process does not send it.
+Field names and order are those of the JSON. Release 1 sends every field that has no default. A field added
+later needs a default, because an older process does not send it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from cluster.admin.pending import (
 
 
 class BackupFile(Struct, frozen=True):
-    """The backup of a wallet."""
+    """A wallet's name and stage, and the contents of its backup file."""
 
     wallet: str
     stage: str
@@ -23,14 +23,14 @@ class BackupFile(Struct, frozen=True):
 
 
 class Copied(Struct, frozen=True):
-    """A copy of the backup is whole; the stage of its wallet now."""
+    """Confirmation that a backup copy is intact, with the wallet's new stage."""
 
     confirmed: bool
     stage: str
 
 
 class WalletShown(Struct, frozen=True):
-    """What is public of a wallet; the descriptor only once it is complete."""
+    """The public data of a wallet. `descriptor` is None until the wallet is complete."""
 
     name: str
     wallet_id: str
@@ -50,7 +50,7 @@ class WalletShown(Struct, frozen=True):
 
 
 class AddressesSaid(Struct, frozen=True):
-    """How many addresses of a wallet count as used, and below which coins are looked for (receiving, change)."""
+    """A wallet's next unused address indexes. Coins are searched for below `looked_for` (receive, change)."""
 
     wallet: str
     next_receive: int
@@ -59,21 +59,21 @@ class AddressesSaid(Struct, frozen=True):
 
 
 class Hold(Struct, frozen=True):
-    """Who else froze a wallet, and how long that holds."""
+    """A freeze by another node or an approver, and its remaining time."""
 
     who: str
     left_ms: int
 
 
 class Receipt(Struct, frozen=True):
-    """What another node said to a freeze."""
+    """A node's reply to a freeze: a result code, and the time for which that node keeps the wallet frozen."""
 
     code: str
     left_ms: int
 
 
 class FrozenEverywhere(Struct, frozen=True):
-    """What became of this node's freeze at the others."""
+    """The progress of this node's freeze at its peers: their receipts by name, and those that have not replied."""
 
     wanted_ms: int
     taken: dict[str, Receipt]
@@ -81,7 +81,9 @@ class FrozenEverywhere(Struct, frozen=True):
 
 
 class NodeWallet(WalletShown, frozen=True):
-    """A wallet of a node: where a rescue may go, why it is frozen ("" where it is not), and its last drill."""
+    """A node's wallet, with its rescue addresses, freezes and last drill. `frozen` is the reason, or "" if not
+    frozen.
+    """
 
     rescue: tuple[str, ...]
     frozen: str
@@ -93,7 +95,7 @@ class NodeWallet(WalletShown, frozen=True):
 
 
 class FreezeSaid(Struct, frozen=True):
-    """How a wallet stands after `freeze` or `thaw`."""
+    """The freezes of a wallet after `freeze` or `thaw`."""
 
     wallet: str
     rescue: tuple[str, ...]
@@ -104,7 +106,7 @@ class FreezeSaid(Struct, frozen=True):
 
 
 class ChangeTexts(Struct, frozen=True):
-    """What a change of a policy would put in force, what is in force there now, and the new one's digest."""
+    """The new and the old profile of a policy change, each with the profile it extends, and the new one's digest."""
 
     text: str
     base: str
@@ -114,7 +116,7 @@ class ChangeTexts(Struct, frozen=True):
 
 
 class PolicyShown(Struct, frozen=True):
-    """A profile in force; no wallet where it is for all without their own."""
+    """An active policy. `wallet` is None for the default policy, which covers the wallets without their own."""
 
     wallet: str | None
     version: int
@@ -126,7 +128,7 @@ class PolicyShown(Struct, frozen=True):
 
 
 class Quarantined(Struct, frozen=True):
-    """Why this node's records are an older copy: `seen_by` knows of more."""
+    """The evidence of a rollback: `seen_by` has seen more of this node's records than the node now has."""
 
     since_ms: int
     records_here: int
@@ -136,7 +138,7 @@ class Quarantined(Struct, frozen=True):
 
 
 class PeerShown(Struct, frozen=True, omit_defaults=True):
-    """Another node; what its own heartbeat says is left out where there was none."""
+    """A peer node. The fields that default to None come from its heartbeat, and are omitted if none has arrived."""
 
     name: str
     heard_s: int | None
@@ -151,7 +153,7 @@ class PeerShown(Struct, frozen=True, omit_defaults=True):
 
 
 class Alarm(Struct, frozen=True):
-    """What is wrong with the records of a node, and what its owner can do."""
+    """An alarm `about` a node, with advice on what to `do`."""
 
     code: str
     about: str
@@ -159,7 +161,7 @@ class Alarm(Struct, frozen=True):
 
 
 class Heads(Struct, frozen=True):
-    """Whether this node's records are the newest, and how its peers stand."""
+    """The state of this node's record log (`settled` once it is known to be the latest), its peers and its alarms."""
 
     lineage: int
     settled: bool
@@ -172,7 +174,7 @@ class Heads(Struct, frozen=True):
 
 
 class Complaint(Struct, frozen=True):
-    """Who sent what they should not have, and how often."""
+    """The number of invalid messages with one code from one sender."""
 
     about: str
     code: str
@@ -180,7 +182,9 @@ class Complaint(Struct, frozen=True):
 
 
 class ChainShown(Struct, frozen=True):
-    """What a node's own source says of the chain of blocks; `fault` is the alarm for which it does not count."""
+    """The chain tip that a node's own backend reports. A non-empty `fault` is the alarm that makes the node
+    distrust it.
+    """
 
     where: str
     height: int
@@ -189,14 +193,14 @@ class ChainShown(Struct, frozen=True):
 
 
 class StoreFinding(Struct, frozen=True):
-    """Why a state store is not followed."""
+    """The reason why a node has stopped using its state store."""
 
     code: str
     text: str
 
 
 class StoreShown(Struct, frozen=True):
-    """How far a state store has confirmed the records."""
+    """The status of a state store: how many records it has confirmed, how far it lags, and any error."""
 
     where: str
     store_id: str
@@ -209,7 +213,7 @@ class StoreShown(Struct, frozen=True):
 
 
 class EvidenceShown(Struct, frozen=True):
-    """A complaint that holds letters."""
+    """A complaint that is backed by signed messages."""
 
     id: str
     about: str
@@ -219,10 +223,11 @@ class EvidenceShown(Struct, frozen=True):
 
 
 class NodeStatus(Struct, frozen=True):
-    """How a node stands; its process adds `links` and what follows it.
+    """The status of a node. The process adds `links`, `state_store`, `machine_copies_heard` and
+    `chain_trouble`.
 
-    `clock_off_ms` is how far this clock is ahead of the others, where it is too wrong for letters to count (else 0),
-    `wrong_clocks` the same of other machines by name, and `clocks_say` both in words.
+    `clock_off_ms` is how far this clock is ahead of the others if that makes messages invalid, and otherwise 0.
+    `wrong_clocks` gives the same for other machines by name, and `clocks_say` describes both in a sentence.
     """
 
     role: str
@@ -251,14 +256,14 @@ class NodeStatus(Struct, frozen=True):
 
 
 class NodeReach(Struct, frozen=True):
-    """A node as a coordinator hears it."""
+    """A node's name, and its reachability as a coordinator sees it."""
 
     name: str
     reach: str
 
 
 class WalletMade(Struct, frozen=True):
-    """How far the making of a wallet is, and why it failed."""
+    """The stage of a wallet's key generation, with an error code if it failed."""
 
     name: str
     stage: str
@@ -266,7 +271,7 @@ class WalletMade(Struct, frozen=True):
 
 
 class GatewayStatus(Struct, frozen=True):
-    """The door for phones: which are on the line, and what came."""
+    """The status of the gateway: its address, the connected phones, and message and error counts."""
 
     where: str
     phones: tuple[str, ...]
@@ -277,7 +282,7 @@ class GatewayStatus(Struct, frozen=True):
 
 
 class CoordinatorStatus(Struct, frozen=True):
-    """How a coordinator stands; its process adds the traffic, and the door if it has one."""
+    """The status of a coordinator. The process adds `traffic` and, if it has a gateway, `door`."""
 
     role: str
     name: str
@@ -294,7 +299,7 @@ class CoordinatorStatus(Struct, frozen=True):
 
 
 class GrantLeftHere(Struct, frozen=True):
-    """A node's part of a grant, and what is left of it."""
+    """This node's part of a grant, and how much of that part is left."""
 
     sum_sats: int
     payments: int
@@ -303,7 +308,7 @@ class GrantLeftHere(Struct, frozen=True):
 
 
 class GrantShown(Struct, frozen=True):
-    """A grant; `here` only where the node runs and has a policy."""
+    """A grant. `here` is None unless the node is running and has a policy."""
 
     id: str
     wallet: str
@@ -319,7 +324,7 @@ class GrantShown(Struct, frozen=True):
 
 
 class SignedHere(Struct, frozen=True):
-    """A spend that a node signed; `final` once it saw the whole transaction."""
+    """A spend that the node signed. `final` is True once the node has seen the fully signed transaction."""
 
     id: str
     at_ms: int
@@ -330,7 +335,7 @@ class SignedHere(Struct, frozen=True):
 
 
 class AddressShown(Struct, frozen=True):
-    """An address to be paid at; `qr` has a text of 0 and 1 for each row of its QR code."""
+    """A receive address. `qr` has one string of 0s and 1s for each row of its QR code."""
 
     wallet: str
     network: str
@@ -340,14 +345,14 @@ class AddressShown(Struct, frozen=True):
 
 
 class Sentence(Struct, frozen=True):
-    """One thing that a policy says, and the heading it belongs under."""
+    """One sentence of a policy's description, and the heading (`part`) that it belongs under."""
 
     part: str
     text: str
 
 
 class PolicyWords(Struct, frozen=True):
-    """The policy in force, in prose."""
+    """The active policy, described in plain English."""
 
     name: str
     digest: str

@@ -1,6 +1,6 @@
-"""What a node tells of its policy: why a verdict is so, what is left, and what a draft would say.
+"""Replies that report on a node's policy: explained verdicts, remaining budgets, simulations and shadow drafts.
 
-As in `cluster.admin.replies`, the names and the order of the fields are those of the JSON.
+As in `cluster.admin.replies`, field names and order are those of the JSON.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from msgspec import UNSET, Struct, UnsetType
 
 
 class ReasonShown(Struct, frozen=True):
-    """What one rule says of a request, and what would change that."""
+    """The outcome of one policy rule for a request, with advice on what would change it."""
 
     outcome: str
     tag: str
@@ -20,7 +20,7 @@ class ReasonShown(Struct, frozen=True):
 
 
 class VerdictShown(Struct, frozen=True):
-    """Why a node thinks so of a request."""
+    """A node's verdict on a request, with its reasons."""
 
     id: str
     wallet: str
@@ -33,7 +33,7 @@ class VerdictShown(Struct, frozen=True):
 
 
 class BudgetShown(Struct, frozen=True):
-    """One limit over time; `limit` is the wallet's, and `part` this node's."""
+    """One budget over a time window. `limit` applies to the whole wallet, and `part` is this node's part of it."""
 
     profile: str
     tier: str | None
@@ -52,7 +52,7 @@ class BudgetShown(Struct, frozen=True):
 
 
 class GrantBudget(Struct, frozen=True):
-    """This node's part of a grant."""
+    """This node's part of a grant, and how much of that part is left."""
 
     id: str
     sum_sats: int
@@ -63,7 +63,7 @@ class GrantBudget(Struct, frozen=True):
 
 
 class WalletBudgets(Struct, frozen=True, kw_only=True):
-    """What is left to a wallet; there is no digest where no policy is in force."""
+    """The budgets and grants of a wallet. `digest` is None if the wallet has no policy."""
 
     wallet: str
     digest: str | None
@@ -74,7 +74,7 @@ class WalletBudgets(Struct, frozen=True, kw_only=True):
 
 
 class SurpriseShown(Struct, frozen=True):
-    """A past request of which a draft would have said something else."""
+    """A past request on which the draft's verdict (`would`) differs from the actual one (`said`)."""
 
     id: str
     at_ms: int
@@ -87,7 +87,7 @@ class SurpriseShown(Struct, frozen=True):
 
 
 class Simulated(Struct, frozen=True, kw_only=True):
-    """A draft tried on the past; the first two fields are left out where that past is a file."""
+    """The result of replaying past requests against a draft. `wallet` and `newest` are unset for a history file."""
 
     wallet: str | UnsetType = UNSET
     newest: int | UnsetType | None = UNSET
@@ -98,7 +98,7 @@ class Simulated(Struct, frozen=True, kw_only=True):
 
 
 class Dissent(Struct, frozen=True):
-    """A request of which the draft in the shadow said something else."""
+    """A request on which the shadow draft's verdict (`would`) differed from the active policy's (`said`)."""
 
     id: str
     at_ms: int
@@ -109,7 +109,7 @@ class Dissent(Struct, frozen=True):
 
 
 class DraftShown(Struct, frozen=True):
-    """A draft in the shadow, and how often it differed."""
+    """A draft in shadow mode, with the number of differing verdicts and the latest of them."""
 
     wallet: str | None
     since_ms: int

@@ -37,6 +37,10 @@ class Request(Struct, Generic[R], frozen=True, tag_field="do"):
     needs_proof: ClassVar[bool] = False
     """True if the JSON must also carry a `challenge` and the owner's `proof` (see `cluster.admin.proofs`)."""
 
+    def __repr__(self) -> str:
+        """Return the type's name only, because fields can hold a terminal's token."""
+        return f"{type(self).__name__}(...)"
+
     @classmethod
     def verb(cls) -> str:
         """Return the value of `do`."""
@@ -62,6 +66,11 @@ class Request(Struct, Generic[R], frozen=True, tag_field="do"):
             return convert(reply, reply_type)
         except ValidationError as error:
             raise PeerError(f"malformed reply to `{cls.verb()}`: {error}", code="malformed-reply") from None
+
+
+def by_verb(*request_types: type[Request[Any]]) -> dict[str, type[Request[Any]]]:
+    """Index request types by their verb."""
+    return {request_type.verb(): request_type for request_type in request_types}
 
 
 @cache

@@ -1,134 +1,136 @@
-"""An unlocked terminal: for a while it may ask for payments as the client of the same device, and say yes to some.
+"""Unlocked terminals, which may request payments as the device's client and approve some without the passphrase.
 
-The owner proves the passphrase once, for a fresh token. The node keeps its digest in memory until the time is over; the
-terminal keeps the token, which is worth nothing afterwards. Neither passphrase nor seed is kept anywhere. What a token
-lets through is a request, which the policies judge, and the owner's yes where a tier takes one without the passphrase.
+The owner proves the passphrase once to register a fresh token. The terminal stores the token, and the node holds its
+digest in memory until it expires. Neither stores the passphrase or the seed. A token can request payments, which the
+policies judge as usual, and approve those whose policy tier says `unlocked: true`.
 """
 
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from cluster.admin.facts import text_of
+from msgspec import Struct
+
+from cluster.admin import replies
 from cluster.admin.proofs import Challenges
+from cluster.admin.request_fields import Json
+from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock, by_verb
 from cluster.errors import AuthenticationError, UsageError
 from cluster.machine.step import Now
 from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
 from cluster.messages.kinds import Kind
 from curve import tagged_hash
 
-__all__ = ["EACH_TIME", "LONGEST_MS", "MAY", "SESSION_ACTS", "Sessions", "token_digest"]
+__all__ = ["LONGEST_MS", "SESSION_VERBS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
-MAY = frozenset({Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.STATUS_QUERY})
-"""What an unlocked terminal may have signed: asking for payments, and how they stand; no wallet, no intent."""
+SIGNABLE_KINDS = frozenset({Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.STATUS_QUERY})
+"""The messages that a token can get signed: payment requests and status queries, but no new wallet or intent."""
 
 LONGEST_MS = 60 * 60 * 1000
 
-MESSAGE_MS = 24 * 60 * 60 * 1000
-"""So long a letter may count: as long as a request waits if nobody says otherwise. Who copied a token, and had letters
-signed for next year, could else ask for payments long after the terminal was locked."""
+MAX_MESSAGE_LIFE_MS = 24 * 60 * 60 * 1000
+"""The longest validity of a message signed for a token, equal to a request's default lifetime. Without this limit, a
+thief of a token could get messages signed that still request payments long after the terminal was locked."""
 
-SLEPT_MS = 5_000
-"""If wall clock and monotonic clock part by more, the machine slept, or somebody set the clock."""
+MAX_CLOCK_DRIFT_MS = 5_000
+"""A larger difference between the wall and monotonic clocks means a suspend or a clock change, and expires tokens."""
 
-EACH_TIME = "this wants the passphrase each time"
-
-SESSION_ACTS = ("session-challenge", "unlock", "lock", "client-line", "client-says")
-
-Request = Mapping[str, object]
-Facts = dict[str, object]
+SESSION_VERBS = by_verb(GetSessionChallenge, Unlock, Lock, GetClientSecret, SignAsClient)
 
 
 @dataclass(frozen=True, slots=True)
-class _Until:
-    """When a token ends, and what both clocks said when it began."""
-
+class _Lifetime:
     life_ms: int
-    began: Now
+    start: Now
 
-    def is_over(self, now: Now) -> bool:
-        passed_ms = now.monotonic_ms - self.began.monotonic_ms
-        slept = abs(now.wall_ms - self.began.wall_ms - passed_ms) > SLEPT_MS
-        return slept or not 0 <= passed_ms < self.life_ms
+    def has_expired(self, now: Now) -> bool:
+        elapsed_ms = now.monotonic_ms - self.start.monotonic_ms
+        drifted = abs(now.wall_ms - self.start.wall_ms - elapsed_ms) > MAX_CLOCK_DRIFT_MS
+        return drifted or not 0 <= elapsed_ms < self.life_ms
 
 
 @dataclass(slots=True)
 class Sessions:
-    """The unlocked terminals of one device: in memory only, so a restart forgets them.
+    """The unlocked terminals of one device. They are held in memory only, so a restart locks them all.
 
-    `client` is what signs for the client on this device, None where there is none.
+    `owner` is the node's identity key. `client` and `transport_secret` are the keys of the device's client, if any.
     """
 
     owner: bytes
     client: Identity | None = None
-    line_secret: bytes = field(default=b"", repr=False)
-    _until: dict[bytes, _Until] = field(default_factory=dict)
+    transport_secret: bytes = field(default=b"", repr=False)
+    _lifetimes: dict[bytes, _Lifetime] = field(default_factory=dict)
     _challenges: Challenges = field(init=False)
 
     def __post_init__(self) -> None:
-        """Only the node's owner unlocks."""
         self._challenges = Challenges(self.owner)
 
-    def handle(self, request: Request, now: Now, entropy: bytes) -> Facts:
-        """Answer one of SESSION_ACTS; AuthenticationError where it wants the passphrase."""
-        match request.get("do"):
-            case "session-challenge":
-                return {"challenge": self._challenges.fresh(now, entropy)}
-            case "unlock":
-                return self._unlock(request, now)
-            case "lock":
-                self._until.clear()
-                return {"locked": True}
-            case do:
-                self.check(request, now)
-                if self.client is None:
-                    raise AuthenticationError("no client of this cluster is on this device")
-                if do == "client-line":
-                    return {"secret": self.line_secret.hex()}
-                return {"signature": self.client.sign(_message(request, now, self.client.public)).hex()}
+    def handle(self, request: Json, now: Now, entropy: bytes) -> Struct:
+        """Answer a request whose verb is in `SESSION_VERBS`. Raise AuthenticationError if it needs the passphrase."""
+        request_type = SESSION_VERBS[str(request["do"])]
+        if request_type.needs_proof:
+            self._challenges.check(request, now)
+        match request_type.from_json(request):
+            case GetSessionChallenge():
+                return replies.Challenge(self._challenges.fresh(now, entropy))
+            case Unlock() as unlock:
+                return self._unlock(unlock, now)
+            case GetClientSecret(token):
+                self._client_for(token, now)
+                return replies.ClientSecret(self.transport_secret.hex())
+            case SignAsClient(message, token):
+                client = self._client_for(token, now)
+                _check_signable(message, now, client.public)
+                return replies.ClientSignature(client.sign(message).hex())
+            case _:  # Lock
+                self._lifetimes.clear()
+                return replies.Locked(True)
 
-    def _unlock(self, request: Request, now: Now) -> Facts:
-        self._challenges.check(request, now)
-        life_ms = request.get("life_ms")
-        if not isinstance(life_ms, int) or not 0 < life_ms <= LONGEST_MS:
-            raise UsageError("a terminal is unlocked for an hour at most")
-        self._until[_hex(request, "digest")] = _Until(life_ms, now)
-        return {"life_ms": life_ms}
+    def check_token(self, token: bytes, now: Now) -> None:
+        """Raise AuthenticationError unless the token is registered and has not expired."""
+        digest = token_digest(token)
+        self._lifetimes = {key: life for key, life in self._lifetimes.items() if not life.has_expired(now)}
+        if not any(hmac.compare_digest(known, digest) for known in self._lifetimes):
+            raise AuthenticationError(
+                "this terminal is locked; give the passphrase, or run `assent unlock`", code="terminal-locked"
+            )
 
-    def check(self, request: Request, now: Now) -> None:
-        """AuthenticationError unless the request comes from a terminal that is unlocked at this moment."""
-        digest = token_digest(_hex(request, "token"))
-        self._until = {known: until for known, until in self._until.items() if not until.is_over(now)}
-        if not any(hmac.compare_digest(known, digest) for known in self._until):
-            raise AuthenticationError("this terminal is locked: give the passphrase, or `assent unlock`")
+    def _unlock(self, request: Unlock, now: Now) -> replies.Unlocked:
+        if not 0 < request.life_ms <= LONGEST_MS:
+            raise UsageError("life_ms must be positive and at most one hour", code="invalid-field")
+        self._lifetimes[request.digest] = _Lifetime(request.life_ms, now)
+        return replies.Unlocked(request.life_ms)
+
+    def _client_for(self, token: bytes, now: Now) -> Identity:
+        self.check_token(token, now)
+        if self.client is None:
+            raise AuthenticationError("this device has no client in the roster", code="no-client-on-device")
+        return self.client
 
 
-def _message(request: Request, now: Now, client: bytes) -> bytes:
-    """What is to be signed: a letter of the client's own, of a kind that it may say."""
-    message = _hex(request, "message")
+def _check_signable(message: bytes, now: Now, client: bytes) -> None:
+    """Raise AuthenticationError unless this is a short-lived message from the client, of one of `SIGNABLE_KINDS`."""
     try:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
     except BadMessage:
-        raise AuthenticationError(EACH_TIME) from None
+        raise passphrase_required() from None
     if (
         not message.startswith(SIGNATURE_DOMAIN)
         or header.sender != client
-        or header.kind not in MAY
-        or header.expires_at_ms > now.wall_ms + MESSAGE_MS
+        or header.kind not in SIGNABLE_KINDS
+        or header.expires_at_ms > now.wall_ms + MAX_MESSAGE_LIFE_MS
     ):
-        raise AuthenticationError(EACH_TIME)
-    return message
+        raise passphrase_required()
+
+
+def passphrase_required() -> AuthenticationError:
+    """Return the error for an action that a token does not authorize."""
+    return AuthenticationError(
+        "this action needs the passphrase, even in an unlocked terminal", code="passphrase-required"
+    )
 
 
 def token_digest(token: bytes) -> bytes:
-    """By what a node knows a token."""
+    """Return the hash that the node stores in place of a token."""
     return tagged_hash("assent/session", token)
-
-
-def _hex(request: Request, key: str) -> bytes:
-    try:
-        return bytes.fromhex(text_of(request, key))
-    except ValueError:
-        raise UsageError(f"{key} must be hex") from None

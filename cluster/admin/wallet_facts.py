@@ -1,4 +1,4 @@
-"""What the owner's commands are shown of a wallet, the same at every party."""
+"""Summarize a wallet in the form that every role shares."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from cluster.wallets.wallet import Wallet
 
 
 def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
-    """What commands show of a wallet; addresses and descriptor only once it is complete."""
+    """Return a wallet's public data. The descriptor, which reveals addresses, is withheld until the wallet is
+    complete.
+    """
     charter = wallet.charter
     complete = stage == Stage.COMPLETE
     return WalletShown(

@@ -1,8 +1,8 @@
-"""How the owner's commands reach a running process: one line of JSON in, one line of JSON out, on a Unix socket.
+"""The control socket of a running process: one line of JSON in and one line out, over a Unix socket.
 
-Only the same user is heard: the socket is 0600 in a directory that is 0700, and the system tells us who calls.
-Nothing here waits: the server is polled from the driver's loop. A handler may answer later (`Deferred`), so that
-a command can wait for a signature without asking again and again.
+Only the process's own user is served: the socket has mode 0600 in a directory with mode 0700, and the peer's
+user id is checked. The server never blocks, because the driver's loop polls it. A handler may reply later with
+a `Deferred`, so that a command can wait for a result without polling.
 """
 
 from __future__ import annotations
@@ -34,59 +34,61 @@ __all__ = [
 ]
 
 MAX_REQUEST_BYTES = 8 * 1024 * 1024
-"""The longest request: a policy with 100,000 payees."""
+"""The size limit of a request, which is enough for a policy with 100,000 payees."""
 
 MAX_REPLY_BYTES = 8 * 1024 * 1024
-"""The longest reply."""
+"""The size limit of a reply."""
 
 MAX_CLIENTS = 32
-"""How many commands may be connected at once; the next waits in the system's queue."""
+"""The maximum number of open connections. Further ones wait in the listen backlog."""
 
 REQUEST_S = 10.0
-"""How long a command may take to say its request, and how long to read the reply."""
+"""Seconds that a client may take to send its request, and again to read the reply."""
 
 DEFERRED_S = 3600.0
-"""How long an answer may be put off."""
+"""Seconds for which a reply may be deferred."""
 
 Request = Mapping[str, object]
 Reply = Mapping[str, object] | Struct
 
 
 class Deferred:
-    """An answer that comes later: the handler returns this, keeps it, and calls `answer` or `fail` once."""
+    """A reply that is not ready yet. The handler returns it, keeps a reference, and later calls `answer` or
+    `fail` once.
+    """
 
     __slots__ = ("_outcome", "abandoned")
 
     def __init__(self) -> None:
         self._outcome: Reply | ClusterError | None = None
         self.abandoned = False
-        """The command hung up, or waited too long: nobody needs the answer any more."""
+        """True once the client has disconnected or timed out, so that the reply is no longer needed."""
 
     def answer(self, reply: Reply) -> None:
-        """Give the answer; it leaves with the next turn of the loop."""
+        """Set the reply, which the next call of `ControlServer.service` sends."""
         self._settle(reply)
 
     def fail(self, error: ClusterError) -> None:
-        """Give an error instead."""
+        """Set an error as the reply."""
         self._settle(error)
 
     @property
     def outcome(self) -> Reply | ClusterError | None:
-        """What was answered, or None so far."""
+        """The reply or error, or None if neither has been set."""
         return self._outcome
 
     def _settle(self, outcome: Reply | ClusterError) -> None:
         if self._outcome is not None:
-            raise ValueError("this was answered already")
+            raise ValueError("this deferred reply is already settled")
         self._outcome = outcome
 
 
 Handler = Callable[[Request], Reply | Deferred]
-"""Gets a request; returns the reply or a Deferred, or raises a ClusterError, which the command then raises."""
+"""Returns the reply to a request, or a `Deferred`. A ClusterError that it raises is raised again in the client."""
 
 
 class _Client:
-    """One command: first it is read, then perhaps waited for, then written."""
+    """One connection. Its request is read, its reply may be deferred, and then the reply is written."""
 
     __slots__ = ("deadline", "deferred", "incoming", "outgoing", "socket")
 
@@ -99,14 +101,13 @@ class _Client:
 
 
 class ControlServer:
-    """The listening end, in the process that works on the data directory; one request per connection."""
+    """The server side of the control socket. It handles one request for each connection."""
 
     def __init__(self, path: Path, handler: Handler, *, clock: Callable[[], float] = time.monotonic) -> None:
-        """Listen at `path`, taking the place of what a killed process left there.
+        """Listen at `path`, replacing a stale socket file that a killed process left.
 
-        Raises:
-            StateError: a living process listens there, or the socket cannot be made.
-            ConfigError: this system does not say who calls.
+        Raises StateError if a live process listens there or the socket cannot be created, and ConfigError if
+        this system cannot report a peer's user id.
         """
         self._path = path
         self._handler = handler
@@ -117,30 +118,30 @@ class ControlServer:
         self._listener = listen(path, MAX_CLIENTS)
 
     def pollables(self) -> tuple[tuple[int, int], ...]:
-        """File descriptors with poll flags; ask again before each poll."""
-        found = [(self._listener.fileno(), select.POLLIN)] if len(self._clients) < MAX_CLIENTS else []
-        found += [
+        """Return the file descriptors to poll, with their flags. They change, so call this before each poll."""
+        descriptors = [(self._listener.fileno(), select.POLLIN)] if len(self._clients) < MAX_CLIENTS else []
+        descriptors += [
             (client.socket.fileno(), select.POLLIN if client.outgoing is None else select.POLLOUT)
             for client in self._clients
         ]
-        return tuple(found)
+        return tuple(descriptors)
 
     def service(self) -> None:
-        """Do all that can be done without waiting; errors of one command end that command only.
+        """Accept, read, handle and write as much as possible without blocking. An error affects only its own
+        connection.
 
-        Raises:
-            StorageFault: from the handler; the process must end.
+        Raises StorageFault if the handler does; the process must then exit.
         """
         self._accept()
         for client in tuple(self._clients):
-            line = self._safely(client, self._listen_to)
+            line = self._safely(client, self._read_request)
             if line is not None:
-                self._answer(client, line)
-            self._pass_on(client)
+                self._handle(client, line)
+            self._send_deferred(client)
             self._safely(client, self._write)
 
     def close(self) -> None:
-        """Hang up and remove the socket; harmless twice."""
+        """Close all connections and remove the socket file. Calling it again does nothing."""
         for client in tuple(self._clients):
             self._drop(client)
         if self._listener.fileno() >= 0:
@@ -159,25 +160,30 @@ class ControlServer:
             else:
                 connection.close()
 
-    def _safely(self, client: _Client, act: Callable[[_Client], bytes | None]) -> bytes | None:
-        """Work on one connection; whatever is wrong with it ends that command only."""
+    def _safely(self, client: _Client, operation: Callable[[_Client], bytes | None]) -> bytes | None:
+        """Run an I/O operation on one connection, and close only that connection if it fails."""
         try:
-            return act(client)
+            return operation(client)
         except BlockingIOError:
             return None
         except OSError:
             self._drop(client)
             return None
 
-    def _listen_to(self, client: _Client) -> bytes | None:
-        """The request once it is whole. Later nothing more may come, not even an end."""
+    def _read_request(self, client: _Client) -> bytes | None:
+        """Return the request once it is complete. While a reply is deferred, further data or EOF closes the
+        connection.
+        """
         if client.outgoing is not None:
             return None
         if self._clock() > client.deadline:
             if client.deferred is None:
                 self._drop(client)
             else:
-                self._send(client, Waiting("nothing new yet; ask again"))
+                self._send(
+                    client,
+                    Waiting("the process has no result yet; run the command again", code="control-timeout"),
+                )
             return None
         while not client.incoming.endswith(b"\n"):
             piece = client.socket.recv(65_536)
@@ -186,19 +192,21 @@ class ControlServer:
                 return None
             client.incoming += piece
             if len(client.incoming) > MAX_REQUEST_BYTES:
-                self._send(client, PeerError("the request is too long"))
+                self._send(client, _too_long("request", MAX_REQUEST_BYTES))
                 return None
         line = bytes(client.incoming)
         client.incoming.clear()
         return line
 
-    def _answer(self, client: _Client, line: bytes) -> None:
+    def _handle(self, client: _Client, line: bytes) -> None:
         try:
             request = json.loads(line)
         except (ValueError, RecursionError):
             request = None
         if not isinstance(request, dict) or line.count(b"\n") != 1:
-            self._send(client, PeerError("the request is not one line with one JSON object"))
+            self._send(
+                client, PeerError("the request must be one JSON object on one line", code="malformed-request")
+            )
             return
         try:
             reply = self._handler(request)
@@ -213,8 +221,7 @@ class ControlServer:
         else:
             self._send(client, reply)
 
-    def _pass_on(self, client: _Client) -> None:
-        """Give a deferred answer once it is there."""
+    def _send_deferred(self, client: _Client) -> None:
         if client.deferred is not None and client.outgoing is None and client.deferred.outcome is not None:
             self._send(client, client.deferred.outcome)
 
@@ -242,38 +249,47 @@ class ControlServer:
 
 
 def control_call(path: Path, request: Request, timeout_s: float = 30.0) -> dict[str, object]:
-    """Ask the running process and wait for its reply.
+    """Send a request to the running process and return its reply.
 
     Raises:
-        StateError: no process listens there.
-        Waiting: there was no reply in time.
-        PeerError: another user's process listens there, or the reply makes no sense.
-        ClusterError: whatever the process answered with, as its own class.
+        StateError: no process listens at `path` (code `not-running`).
+        Waiting: no reply arrived within `timeout_s`.
+        PeerError: the socket belongs to another user, the connection broke, or the reply is malformed.
+        ClusterError: the error that the process replied with, as its own class.
     """
     line = json.dumps(request).encode() + b"\n"
     if len(line) > MAX_REQUEST_BYTES:
-        raise PeerError(f"the request is longer than {MAX_REQUEST_BYTES} bytes")
+        raise _too_long("request", MAX_REQUEST_BYTES)
     end = time.monotonic() + timeout_s
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout_s)
         try:
             at_path(path, connection.connect)
             if uid_of(connection) != os.geteuid():
-                raise PeerError(f"{path}: a process of another user listens here")
+                raise PeerError(
+                    f"{path}: this socket belongs to another user's process; run the command as that user",
+                    code="foreign-socket",
+                )
             connection.sendall(line)
             return _decoded(_read_line(connection, end))
         except TimeoutError:
-            raise Waiting(f"no answer within {timeout_s:g} seconds") from None
+            raise Waiting(
+                f"the running process did not reply within {timeout_s:g} seconds; try again",
+                code="control-timeout",
+            ) from None
         except (FileNotFoundError, ConnectionRefusedError):
             raise StateError(
                 f"{path.parent}: no Assent process runs here; start it with `assent run`", code="not-running"
             ) from None
         except OSError as error:
-            raise PeerError(f"{path}: {(error.strerror or 'the connection broke').lower()}") from None
+            raise PeerError(
+                f"cannot talk to the process at {path}: {(error.strerror or 'the connection broke').lower()}",
+                code="control-connection-lost",
+            ) from None
 
 
 def process_at(path: Path) -> int:
-    """The number of our own process that listens there; 0 if there is none."""
+    """Return the id of the process that listens at `path`, or 0 if there is none or it belongs to another user."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(REQUEST_S)
         try:
@@ -289,20 +305,23 @@ def process_at(path: Path) -> int:
             return 0
 
 
-def _read_line(connection: socket.socket, end: float) -> bytes:
-    taken = bytearray()
-    while not taken.endswith(b"\n"):
-        left = end - time.monotonic()
+def _read_line(connection: socket.socket, deadline: float) -> bytes:
+    received = bytearray()
+    while not received.endswith(b"\n"):
+        left = deadline - time.monotonic()
         if left <= 0:
             raise TimeoutError
         connection.settimeout(left)
         piece = connection.recv(65_536)
         if not piece:
-            raise PeerError("the process ended before it answered")
-        taken += piece
-        if len(taken) > MAX_REPLY_BYTES:
-            raise PeerError("the reply is too long")
-    return bytes(taken)
+            raise PeerError(
+                "the process closed the connection without replying; check that it is still running",
+                code="control-connection-lost",
+            )
+        received += piece
+        if len(received) > MAX_REPLY_BYTES:
+            raise _too_long("reply", MAX_REPLY_BYTES)
+    return bytes(received)
 
 
 def _encoded(outcome: Reply | ClusterError) -> bytes:
@@ -313,7 +332,7 @@ def _encoded(outcome: Reply | ClusterError) -> bytes:
         body = {"ok": True, "result": outcome}
     line = json.dumps(body, default=to_builtins).encode() + b"\n"
     if len(line) > MAX_REPLY_BYTES:
-        return _encoded(PeerError("the reply is too long"))
+        return _encoded(_too_long("reply", MAX_REPLY_BYTES))
     return line
 
 
@@ -327,5 +346,11 @@ def _decoded(line: bytes) -> dict[str, object]:
         code = str(body.get("code", ""))  # releases 1 to 3 send none
         error = error_of(str(body["kind"]), str(body["error"]), code)
     except (ValueError, RecursionError, KeyError, TypeError):
-        raise PeerError("the reply makes no sense") from None
+        raise PeerError("the running process sent a malformed reply", code="malformed-reply") from None
     raise error
+
+
+def _too_long(what: str, limit: int) -> PeerError:
+    return PeerError(
+        f"the {what} exceeds the control socket's limit of {limit} bytes", code="control-too-long"
+    )

@@ -1,4 +1,4 @@
-"""Both ends of an unlocked terminal: the running node that signs for the client, and the command that has no seed."""
+"""Both sides of an unlocked terminal: the node that signs for the device's client, and the command that has a token."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from cluster.admin.sessions import SESSION_ACTS, Sessions, token_digest
+from cluster.admin.requests import GetClientSecret, R, Request, SignAsClient
+from cluster.admin.sessions import SESSION_VERBS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.keys.seed import Keys, TransportKey
 from cluster.messages.codec import Identity
@@ -23,7 +24,9 @@ TOKEN_BYTES = 32
 
 
 def terminals(party: Party, keys: Keys) -> Sessions:
-    """The unlocked terminals of a node; they speak for a client where its device has one with keys from its seed."""
+    """Return a node's terminal sessions. They can sign as a client if the roster has one derived from the
+    node's seed.
+    """
     client = keys.beside("client")
     if party.need_roster().client(client.identity().public) is None:
         return Sessions(party.part.identity)
@@ -31,41 +34,43 @@ def terminals(party: Party, keys: Keys) -> Sessions:
 
 
 def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Reply]]:
-    """What a node answers to unlocked terminals, and to those that want to be."""
+    """Return the control-socket handler for each verb that unlocks, locks or uses a terminal's token."""
 
     def handle(request: Mapping[str, object]) -> Reply:
         return sessions.handle(request, system_clock(), os.urandom(32))
 
-    return dict.fromkeys(SESSION_ACTS, handle)
+    return dict.fromkeys(SESSION_VERBS, handle)
 
 
 class LentKeys:
-    """The keys of a device's client, used through its node for as long as this terminal is unlocked."""
+    """The keys of a device's client, used through its running node while this terminal is unlocked."""
 
     def __init__(self, node: DataDir, token: bytes, public: bytes) -> None:
         self._node = node
-        self._token = token.hex()
+        self._token = token
         self.public = public
 
     def identity(self) -> Identity:
-        """What signs letters."""
+        """Return the object that signs the client's messages."""
         return self
 
     def sign(self, message: bytes) -> bytes:
-        """The signature of a letter that asks for a payment; AuthenticationError for any other."""
-        return self._ask({"do": "client-says", "message": message.hex()}, "signature")
+        """Have the node sign a payment request or status query. Raise AuthenticationError for other messages."""
+        return bytes.fromhex(self._call(SignAsClient(message, self._token)).signature)
 
     def transport(self) -> TransportKey:
-        """What opens the line to the coordinators."""
-        return TransportKey(self._ask({"do": "client-line"}, "secret"))
+        """Return the client's key for connections to the coordinators."""
+        return TransportKey(bytes.fromhex(self._call(GetClientSecret(self._token)).secret))
 
-    def _ask(self, request: dict[str, object], key: str) -> bytes:
-        reply = control_call(self._node.control_socket, {**request, "token": self._token})
-        return bytes.fromhex(str(reply[key]))
+    def _call(self, request: Request[R]) -> R:
+        return request.parse_reply(control_call(self._node.control_socket, request.to_json()))
 
 
 def token_file(node: DataDir) -> Path | None:
-    """Where this terminal's token is: in memory where the system has a place for that; None without a terminal."""
+    """Return the path of this terminal's token, or None if stdin is not a terminal.
+
+    The file is in XDG_RUNTIME_DIR, which is normally in memory, or else in the node's data directory.
+    """
     try:
         terminal = os.ttyname(sys.stdin.fileno())
     except (OSError, ValueError):
@@ -79,18 +84,18 @@ def token_file(node: DataDir) -> Path | None:
 
 
 def keep_token(path: Path, token: bytes) -> None:
-    """For this terminal's next commands."""
+    """Store a token for this terminal's later commands."""
     write_private(path, token)
 
 
-def kept_token(node: DataDir) -> str:
-    """This terminal's token, as a request carries it; "" where it has none."""
+def kept_token(node: DataDir) -> bytes:
+    """Return this terminal's token, or empty bytes if it has none."""
     path = token_file(node)
-    return read_private(path).hex() if path is not None and path.exists() else ""
+    return read_private(path) if path is not None and path.exists() else b""
 
 
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
-    """The client's keys if this terminal is unlocked; None where the passphrase is wanted."""
+    """Return the client's keys if this terminal is unlocked, or None if the passphrase is needed."""
     node = DataDir(client.root.parent, client.network)
     if client.root.name != "client" or not node.config_file.exists():
         return None

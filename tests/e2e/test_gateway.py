@@ -147,6 +147,8 @@ def test_a_phone_and_an_ordinary_device_sit_at_one_table(tmp_path: Path) -> None
         status = devices.run(
             "home", "status", "--datadir", str(root_of(devices, "home").root / "coordinator")
         )
-        assert f"door for phones at {gateway.replace('localhost', 'ws://127.0.0.1')}: phone" in status.stdout
+        assert (
+            f"gateway for phones at {gateway.replace('localhost', 'ws://127.0.0.1')}: phone" in status.stdout
+        )
     finally:
         devices.close()

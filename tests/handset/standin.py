@@ -95,7 +95,7 @@ class Worker:
             )
             if proven:
                 challenge, _ = handler.handle({"do": "challenge"}, world.now, world.entropy())
-                request = proof_of({**request, **challenge}, seat.identity.sign)
+                request = proof_of({**request, "challenge": challenge.challenge}, seat.identity.sign)
             facts, step = handler.handle(request, world.now, world.entropy())
             reply = encode_json(facts)
             if step is not None:

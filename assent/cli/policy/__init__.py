@@ -1,1 +1,1 @@
-"""The commands about policies: in force, proposed, explained, compared, tried."""
+"""The `assent policy` commands."""

@@ -1,94 +1,100 @@
-"""`assent policy changes`, `consent` and `cancel`: what waits to loosen a policy, as a node's owner sees it.
+"""`assent policy changes`, `consent` and `cancel`: list and answer pending changes that loosen a policy.
 
-At a person's data directory the same commands do what `assent.cli.policy.person_changes` says.
+On an approver's device, the commands continue in `assent.cli.policy.person_changes`.
 """
 
 from __future__ import annotations
 
 import click
 
-from assent.cli.asking import ask, proven
+from assent._device.approvals import only_match
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.policy.shown import change_shown, confirm
-from cluster.admin.pending import (
-    AnswerTaken,
-    ChangeShown,
-    Matter,
-)
-from cluster.errors import UsageError
+from assent.cli.owner import hex_prefix, owner_signer
+from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.pending import ChangeShown
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 
 __all__ = ["CHANGES"]
 
 
-@click.command("changes", short_help="Looser profiles that wait, here and elsewhere.")
+@click.command("changes", short_help="List pending policy changes.")
 @common
 @passphrase_options
 def policy_changes(call: Call) -> None:
-    """Show the looser profiles that wait here, and those that other nodes have announced."""
+    """List the pending changes that loosen this node's policy, and those that other nodes have announced."""
     datadir = call.locate()
-    if _is_person(datadir):
+    if _is_approver(datadir):
         from assent.cli.policy.person_changes import show_changes
 
         show_changes(call)
         return
-    found = ask(datadir, {"do": "changes"}, dict[str, list[ChangeShown]])["changes"]
-    shown = "\n\n".join(change_shown(change) for change in found) or "no change of a policy is known here"
-    call.output.give({"changes": found}, shown)
+    changes = Node(datadir).changes()
+    call.output.give(
+        {"changes": changes}, call.output.amounts("\n\n".join(map(change_shown, changes))) or NO_CHANGES
+    )
 
 
-@click.command("consent", short_help="Agree to a change.")
+@click.command("consent", short_help="Consent to another node's policy change.")
 @common
 @passphrase_options
-@click.option("--yes", is_flag=True, help="Do not ask (for scripts).")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.argument("change_id", metavar="CHANGE-ID")
 def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
-    """Agree, as the owner of this node or as a person of the roster, to another node's looser policy."""
+    """Consent to another node's looser policy, as this node's owner or as an approver.
+
+    CHANGE-ID is at least the first 8 hex digits of an id from `assent policy changes`.
+    """
     datadir = call.locate()
-    if _is_person(datadir):
+    if _is_approver(datadir):
         from assent.cli.policy.person_changes import answer_change
 
-        answer_change(call, change_id, yes=True, sure=yes)
+        answer_change(call, change_id, consent=True, skip_prompt=yes)
         return
-    change = _find(datadir, change_id)
+    node = Node(datadir)
+    change = _find(node, change_id)
     call.output.talk(change_shown(change))
-    confirm(call, sure=yes)
-    about = proven(call, datadir, {"do": "answer", "id": change.id, "yes": True}, AnswerTaken).about
-    call.output.give({"id": about.id, "state": about.state}, f"agreed: {about.id}")
+    confirm_consent(call, skip=yes)
+    result = node.consent(change.id, owner_signer(call, node)).about
+    call.output.give(
+        {"id": result.id, "state": result.state}, call.output.styled(f"agreed: {result.id}", Level.APPROVAL)
+    )
 
 
-@click.command("cancel", short_help="Cancel a change.")
+@click.command("cancel", short_help="Cancel a pending policy change.")
 @common
 @passphrase_options
 @click.argument("change_id", metavar="CHANGE-ID")
 def policy_cancel(call: Call, *, change_id: str) -> None:
-    """Cancel a change: one's own, or a node's whose policy gives this node or person a say. At once, and for good."""
+    """Cancel a pending policy change, immediately and permanently.
+
+    You can cancel this node's own changes, and those of a node whose policy gives you a veto. CHANGE-ID is at least
+    the first 8 hex digits of an id from `assent policy changes`.
+    """
     datadir = call.locate()
-    if _is_person(datadir):
+    if _is_approver(datadir):
         from assent.cli.policy.person_changes import answer_change
 
-        answer_change(call, change_id, yes=False, sure=True)
+        answer_change(call, change_id, consent=False, skip_prompt=True)
         return
-    change = _find(datadir, change_id)
-    about = ask(datadir, {"do": "answer", "id": change.id, "yes": False}, AnswerTaken).about
-    call.output.give({"id": about.id, "state": about.state}, f"cancelled: {about.id}")
+    node = Node(datadir)
+    result = node.refuse(_find(node, change_id).id).about
+    call.output.give(
+        {"id": result.id, "state": result.state}, call.output.styled(f"cancelled: {result.id}", Level.REFUSAL)
+    )
 
 
 CHANGES: tuple[click.Command, ...] = (policy_changes, policy_consent, policy_cancel)
-"""The commands of `assent policy` that are about pending changes."""
+"""The subcommands of `assent policy` that this module defines."""
 
 
-# At a node.
-def _find(datadir: DataDir, prefix: str) -> ChangeShown:
-    found = ask(datadir, {"do": "find", "prefix": prefix.lower()}, dict[str, list[Matter]])["found"]
-    changes = [one for one in found if isinstance(one, ChangeShown)]
-    if len(prefix) < 8 or len(changes) != 1:
-        raise UsageError(
-            "CHANGE-ID: give at least 8 hex digits of one; `assent policy changes` shows the ids"
-        )
-    return changes[0]
+def _find(node: Node, typed_id: str) -> ChangeShown:
+    prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
+    changes = [matter for matter in node.find(prefix) if isinstance(matter, ChangeShown)]
+    return only_match(changes, prefix, "assent policy changes")
 
 
-def _is_person(datadir: DataDir) -> bool:
+def _is_approver(datadir: DataDir) -> bool:
     return datadir.config_file.exists() and read_config(datadir).role == "person"

@@ -1,164 +1,103 @@
-"""What tells the owner of one policy: in prose, by its own tests, against the past, in the shadow, and what is left."""
+"""`assent explain`, and the `assent policy` commands that describe, test, simulate and shadow one profile."""
 
 from __future__ import annotations
 
-import os
 import textwrap
-from contextlib import closing
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
 
-from assent._device.profile_files import as_request, profile_of, read_profile_files
-from assent.cli.asking import ask, ask_node, hex_prefix, proven, runs, understood
+from assent._device.approvals import only_match
+from assent._device.policies import active_texts, simulate
+from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
-from cluster.admin.replies import PolicyShown
-from cluster.admin.reports import (
-    DraftShown,
-    Simulated,
-    VerdictShown,
-    WalletBudgets,
-)
+from assent.cli.owner import hex_prefix, owner_signer
+from assent.cli.policy.options import base_option, policy_wallet_option
+from assent.events import Level
+from assent.node import Node
+from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
-from cluster.judge.profiles import Texts, texts_of
-from cluster.process.party import opened, policies_in_force
-from cluster.storage.archive import Archive
+from cluster.judge.profiles import Texts
 from cluster.storage.datadir import DataDir
 from policy.explaining.prose import Sentence, explain_profile
 from policy.profile.profile import Profile
 from policy.trying.golden import CaseResult, reasons_for, run_cases
 
-__all__ = [
-    "OWNER_TOOLS",
-    "base_option",
-    "explain_request",
-    "policies_of",
-    "policy_for",
-    "show_budgets",
-    "texts_in_force",
-]
+__all__ = ["OWNER_TOOLS", "explain_request", "show_budgets"]
 
-Found = dict[str, object]
+Facts = dict[str, object]
 WIDTH = 100
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-base_option = click.option(
-    "--base",
-    type=click.Path(path_type=Path),
-    help="The profile that FILE extends (default: NAME.yaml beside it).",
-)
-_wallet = click.option("--wallet", default="", help="For this wallet.")
+_VERDICT_LEVELS = {"approve": Level.APPROVAL, "refuse": Level.REFUSAL}
 
 
-# In prose.
-
-
-@click.command("explain", short_help="A profile in plain English.")
+@click.command("explain", short_help="Describe a profile in plain English.")
 @common
 @base_option
-@_wallet
+@policy_wallet_option
 @click.argument("file", type=click.Path(path_type=Path), required=False)
 def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: str) -> None:
-    """Say in plain English what the profile in FILE does, or the one in force here without FILE."""
+    """Describe the profile in FILE in plain English, or the active policy if FILE is omitted."""
     if file is not None:
         profile = profile_of(read_profile_files(file, base, None), str(file))
     else:
-        profile = profile_of(_in_force(call.locate(), wallet))
+        profile = profile_of(active_texts(call.locate(), wallet))
     sentences = explain_profile(profile)
-    facts = [{"part": one.part, "line": one.line, "text": one.text} for one in sentences]
+    facts = [{"part": sentence.part, "line": sentence.line, "text": sentence.text} for sentence in sentences]
     call.output.give(
         {"name": profile.name, "digest": profile.digest.hex(), "sentences": facts},
-        "\n".join(_prose(sentences)),
+        "\n".join(_prose(sentences, call.output.amounts)),
     )
 
 
-def _prose(sentences: tuple[Sentence, ...]) -> list[str]:
-    """Each part under its heading, each sentence with its line; a default has none."""
+def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> list[str]:
+    """Group the sentences under their headings. Each starts with its line in the profile, unless it states a
+    default.
+    """
     rows: list[str] = []
     part = ""
-    for one in sentences:
-        if one.part != part:
-            rows += ["", one.part] if rows else [one.part]
-            part = one.part
-        head = f"{one.line or '':>5}  "
-        rows.append(textwrap.fill(one.text, WIDTH, initial_indent=head, subsequent_indent=" " * 10))
+    for sentence in sentences:
+        if sentence.part != part:
+            rows += ["", sentence.part] if rows else [sentence.part]
+            part = sentence.part
+        margin = f"{sentence.line or '':>5}  "
+        rows.append(
+            textwrap.fill(amounts(sentence.text), WIDTH, initial_indent=margin, subsequent_indent=" " * 10)
+        )
     return rows
-
-
-def policies_of(datadir: DataDir) -> list[PolicyShown]:
-    """The profiles in force at a running node."""
-    return ask(datadir, {"do": "policy"}, dict[str, list[PolicyShown]])["policies"]
-
-
-def policy_for(wallet: str, found: list[PolicyShown]) -> list[PolicyShown]:
-    """The profile for a wallet, its own or the one for all, if there is one."""
-    return [one for one in found if wallet and one.wallet == wallet] or [
-        one for one in found if one.wallet is None
-    ]
-
-
-def texts_in_force(datadir: DataDir, wallet: str) -> list[Texts]:
-    """The profile for a wallet at a running node, if there is one, with the lists in files that it names."""
-    found = policy_for(wallet, policies_of(datadir))
-    if not any("file:" in one.text + (one.base or "") for one in found):
-        return [Texts(one.text, one.base or "") for one in found]
-    from cluster.admin.policies import lists_in
-
-    lists = lists_in(ask_node(datadir, {"do": "policy-payees"}))
-    return [Texts(one.text, one.base or "", lists) for one in found]
-
-
-def _in_force(datadir: DataDir, wallet: str) -> Texts:
-    """The profile in force at a node, running or not."""
-    try:
-        found = texts_in_force(datadir, wallet)
-    except StateError:
-        texts = _in_force_at_rest(datadir)
-        found = [texts[one] for one in (wallet or None, None) if one in texts]
-    if not found:
-        raise StateError("no policy is in force here, so everything is refused: `assent policy set FILE`")
-    return found[0]
-
-
-def _in_force_at_rest(datadir: DataDir) -> dict[object, Texts]:
-    from cluster.records.log import NO_WALLET
-
-    with opened(datadir, "node") as party:
-        kept = policies_in_force(party)
-        return {
-            None if wallet_id == NO_WALLET else wallet_id.hex(): texts_of(one)
-            for wallet_id, one in kept.items()
-        }
 
 
 @click.command("explain")
 @common
 @click.argument("request", metavar="ID")
 def explain_request(call: Call, *, request: str) -> None:
-    """Say why this node thinks so of the request ID, rule by rule, and what would change it."""
-    wanted = hex_prefix(request, "assent pending")
-    found = ask(call.locate(), {"do": "explain", "prefix": wanted}, dict[str, list[VerdictShown]])["found"]
-    if not found:
-        raise UsageError(f"no request of id {wanted} is known to this node")
-    if len(found) > 1:
-        raise UsageError(f"several ids start with {wanted}: give more of it")
-    about = found[0]
-    rows = [f"request {about.id} of wallet {about.wallet}, {about.state}"]
-    rows += [f"  {one_line(line)}" for line in about.pays]
-    rows += [one_line(line) for line in about.lines]
-    call.output.give(about, "\n".join(rows))
+    """Explain this node's verdict on a payment request, rule by rule.
+
+    It also shows what would change the verdict. ID is at least the first 8 hex digits of the request's id.
+
+    \b
+    Examples:
+      assent explain 3f9a1c07
+    """
+    prefix, output = hex_prefix(request, "assent pending"), call.output
+    verdict = only_match(Node(call.locate()).explain(prefix), prefix, "assent pending")
+    rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
+    rows += [output.amounts(f"  {one_line(line)}") for line in verdict.pays]
+    reasons = [output.amounts(one_line(line)) for line in verdict.lines]
+    level = _VERDICT_LEVELS.get(verdict.decision, Level.WARNING)
+    rows += [output.styled(summary, level) for summary in reasons[:1]] + reasons[1:]
+    output.give(verdict, "\n".join(rows))
 
 
-# Its own tests.
-
-
-@click.command("test", short_help="Judge the golden cases in a file.")
+@click.command("test", short_help="Run the test cases in a profile.")
 @common
 @base_option
 @click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
 def test_policy(call: Call, *, files: tuple[Path, ...], base: Path | None) -> None:
-    """Judge the golden cases under `tests:` of each FILE; exit code 3 when one of them fails."""
-    facts: list[Found] = []
+    """Run the cases under `tests:` in each of FILES. Exit with code 3 if any case fails."""
+    facts: list[Facts] = []
     rows: list[str] = []
     failed = total = 0
     for file in files:
@@ -173,10 +112,12 @@ def test_policy(call: Call, *, files: tuple[Path, ...], base: Path | None) -> No
     rows.append(f"{total - failed} of {total} cases pass")
     call.output.give({"files": facts, "passed": total - failed, "failed": failed}, "\n".join(rows))
     if failed:
-        raise ConfigError(f"{failed} of {total} cases fail")
+        raise ConfigError(
+            f"{failed} of {total} cases fail; fix the profile or its `tests`", code="policy-tests-failed"
+        )
 
 
-def _case_facts(result: CaseResult) -> Found:
+def _case_facts(result: CaseResult) -> Facts:
     return {
         "name": result.case.name,
         "line": result.case.line,
@@ -194,155 +135,121 @@ def _case_row(file: Path, result: CaseResult) -> str:
     if result.passes:
         return head
     expected = " with ".join([case.expect.name.lower(), *result.missing])
-    said = "; ".join(one_line(reason.text) for reason in reasons_for(result)) or ", ".join(result.codes)
-    return f"{head}, expected {expected}\n       {said}"
+    reasons = "; ".join(one_line(reason.text) for reason in reasons_for(result)) or ", ".join(result.codes)
+    return f"{head}, expected {expected}\n       {reasons}"
 
 
-# Against the past.
-
-
-@click.command("simulate", short_help="Replay the past against a draft.")
+@click.command("simulate", short_help="Replay past requests against a draft profile.")
 @common
 @passphrase_options
 @base_option
-@_wallet
+@click.option("--wallet", default="", help="Name of the wallet, if there are several.")
 @click.option(
     "--history",
     type=click.Path(path_type=Path),
-    help="Past payments in a JSON file (docs/howto/try-a-policy.md), instead of a node's records.",
+    help="JSON file of past payments to replay instead of the node's records (docs/howto/try-a-policy.md).",
 )
 @click.argument("file", type=click.Path(path_type=Path))
 def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, history: Path | None) -> None:
-    """Say what the draft in FILE would have said of every past request, and where that differs.
+    """Replay past requests against the draft profile in FILE, and list those whose verdict would differ.
 
-    A running node looks at its newest 500 requests, one at rest at all (its passphrase opens the wallet).
+    A running node replays its last 500 requests. A stopped node replays all of them, and needs the passphrase
+    to open the wallet.
     """
     if history is not None:
-        facts = _from_file(history, profile_of(read_profile_files(file, base, None), str(file)))
+        facts = _simulate_history_file(history, profile_of(read_profile_files(file, base, None), str(file)))
     else:
         datadir = call.locate()
-        texts = read_profile_files(file, base, datadir.network)
-        request = as_request("simulate", texts, wallet)
-        facts = (
-            ask(datadir, request, Simulated, 300.0)
-            if runs(datadir)
-            else _at_rest(call, datadir, texts, wallet)
-        )
-    call.output.give(facts, "\n".join(_report(facts)))
+        facts = simulate(datadir, read_profile_files(file, base, datadir.network), wallet, call.unlock)
+    call.output.give(facts, call.output.amounts("\n".join(_simulation_rows(facts))))
 
 
-def _from_file(file: Path, draft: Profile) -> Simulated:
+def _simulate_history_file(file: Path, draft: Profile) -> Simulated:
     from assent.cli.policy.history import read_history
     from cluster.admin.policy_tools import report_facts
-    from policy.trying.simulate import simulate
+    from policy.trying.simulate import simulate as replay
 
-    return report_facts(simulate(draft, read_history(file, draft)))
-
-
-def _at_rest(call: Call, datadir: DataDir, draft: Texts, wallet: str) -> Simulated:
-    """The whole history of a node that does not run, from its own records."""
-    from cluster.admin.policy_tools import simulated
-    from cluster.node.node import Node
-    from cluster.node.vault import Vault
-    from cluster.process.serving_node import policy_judge
-
-    with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
-        keys = party.keys(call.unlock(datadir))
-        roster = party.need_roster()
-        judge = policy_judge(roster, party.part.identity, archive)
-        try:
-            node = Node(
-                roster=roster,
-                roster_digest=party.roster_digest,
-                identity=keys.identity(),
-                boot_id=os.urandom(16),
-                vault=Vault(keys.secrets, keys.sealing_key()),
-                judge=judge,
-                records=archive,
-            )
-        except ValueError as error:
-            raise StateError(f"{datadir.database}: a record makes no sense ({error})") from None
-        return simulated(node, judge, draft, wallet, lambda: party.records)
+    return report_facts(replay(draft, read_history(file, draft)))
 
 
-def _report(facts: Simulated) -> list[str]:
-    said, would = facts.said, facts.would
-    rows = [f"{facts.requests} requests       said   would"]
-    rows += [f"  {outcome:<12}{said[outcome]:>9}{would[outcome]:>8}" for outcome in said]
-    surprises = facts.surprises
+def _simulation_rows(result: Simulated) -> list[str]:
+    actual, simulated = result.said, result.would
+    rows = [f"{result.requests} requests       said   would"]
+    rows += [f"  {outcome:<12}{actual[outcome]:>9}{simulated[outcome]:>8}" for outcome in actual]
+    surprises = result.surprises
     rows.append(f"{len(surprises)} would be otherwise{':' if surprises else ''}")
-    for one in surprises:
-        signed = ", and it was signed" if one.signed else ""
+    for surprise in surprises:
+        signed = ", and it was signed" if surprise.signed else ""
         rows.append(
-            f"  would {one.would} where it said {one.said}{signed}: {one_line(one.id)[:24]}, "
-            f"{_moment(one.at_ms)}"
+            f"  would {surprise.would} where it said {surprise.said}{signed}: {one_line(surprise.id)[:24]}, "
+            f"{_utc_time(surprise.at_ms)}"
         )
-        paid = one.pays[:-3]  # without what comes back, the fee and the sum
+        paid = surprise.pays[:-3]  # the last three lines are the change, the fee and the total
         rows.append(f"    {one_line('; '.join(paid))}")
-        rows += [f"    because {one_line(text)}" for text in one.reasons]
+        rows += [f"    because {one_line(text)}" for text in surprise.reasons]
     return rows
 
 
-def _moment(at_ms: int) -> str:
+def _utc_time(at_ms: int) -> str:
     return (_EPOCH + timedelta(milliseconds=at_ms)).strftime("%Y-%m-%d %H:%M UTC")
 
 
-# In the shadow.
-
-
-@click.command("shadow", short_help="Let a draft judge beside the policy in force.")
+@click.command("shadow", short_help="Try a draft profile on live requests, without effect.")
 @common
 @passphrase_options
 @base_option
-@_wallet
-@click.option("--off", is_flag=True, help="End it.")
-@click.option("--report", is_flag=True, help="Show what the draft would have said.")
+@policy_wallet_option
+@click.option("--off", is_flag=True, help="End shadow mode.")
+@click.option(
+    "--report", is_flag=True, help="List the requests on which the draft and the active policy disagreed."
+)
 @click.argument("file", type=click.Path(path_type=Path), required=False)
 def shadow_policy(
     call: Call, *, file: Path | None, base: Path | None, wallet: str, off: bool, report: bool
 ) -> None:
-    """Let the draft in FILE judge every request beside the policy in force, without a say; a restart keeps it."""
+    """Evaluate the draft profile in FILE on every new request, alongside the active policy.
+
+    The draft never affects a verdict. It keeps running after a restart, until you give --off.
+    """
     if (file is not None) + off + report != 1:
-        raise UsageError("give FILE to begin, --report to look, or --off to end")
-    datadir = call.locate()
+        raise UsageError("give exactly one of FILE (to start), --report or --off", code="conflicting-options")
+    node = Node(call.locate())
     if report:
-        reply = ask(datadir, {"do": "shadow-report"}, dict[str, list[DraftShown]])
-        call.output.give(reply, "\n".join(_shadow_rows(reply["drafts"])))
+        drafts = node.shadow_report()
+        call.output.give({"drafts": drafts}, call.output.amounts("\n".join(_shadow_rows(drafts))))
         return
-    texts = Texts("") if file is None else read_profile_files(file, base, datadir.network)
-    if off and not ask_node(datadir, {"do": "shadow-report"})["drafts"]:
-        raise StateError("no draft is in the shadow here")
-    request = as_request("set-shadow", texts, wallet)
-    proven(call, datadir, request, Found)
+    texts = Texts("") if file is None else read_profile_files(file, base, node.datadir.network)
+    if off and not node.shadow_report():
+        raise StateError(
+            "no draft is running in shadow mode, so there is nothing to end", code="no-shadow-draft"
+        )
+    node.set_shadow(texts, owner_signer(call, node), wallet=wallet)
     digest = None if off else profile_of(texts).digest.hex()
-    said = "the draft is in the shadow no more" if off else f"in the shadow: {digest}"
-    call.output.give({"shadow": not off, "digest": digest}, said)
+    text = "the draft is in the shadow no more" if off else f"in the shadow: {digest}"
+    call.output.give({"shadow": not off, "digest": digest}, text)
 
 
 def _shadow_rows(drafts: list[DraftShown]) -> list[str]:
     rows = []
     for draft in drafts:
-        whose = f" for wallet {draft.wallet}" if draft.wallet else ""
-        since, count = _moment(draft.since_ms), draft.differences
+        scope = f" for wallet {draft.wallet}" if draft.wallet else ""
+        since, count = _utc_time(draft.since_ms), draft.differences
         rows.append(
-            f"draft{whose} in the shadow since {since}: {count} difference{'' if count == 1 else 's'}"
+            f"draft{scope} in the shadow since {since}: {count} difference{'' if count == 1 else 's'}"
         )
-        for one in draft.newest:
-            why = one_line(one.note) or ", ".join(one.codes)
+        for dissent in draft.newest:
+            why = one_line(dissent.note) or ", ".join(dissent.codes)
             rows.append(
-                f"  {_moment(one.at_ms)} {one.id[:16]}: would {one.would}, where {one.said} was said ({why})"
+                f"  {_utc_time(dissent.at_ms)} {dissent.id[:16]}: "
+                f"would {dissent.would}, where {dissent.said} was said ({why})"
             )
     return rows or ["no draft is in the shadow here; `assent policy shadow FILE` begins"]
 
 
-# What is left.
-
-
 def show_budgets(call: Call, datadir: DataDir, wallet: str) -> None:
-    """Print how much of each limit over time is used and left, with a bar; the node must run."""
-    facts = ask_node(datadir, {"do": "budgets", "wallet": wallet})
-    wallets = understood(facts, dict[str, list[WalletBudgets]])["wallets"]
-    call.output.give(facts, "\n".join(_budget_rows(wallets)))
+    """Print a bar for each budget of a running node, with the amounts used and left."""
+    wallets = Node(datadir).budgets(wallet)
+    call.output.give({"wallets": wallets}, call.output.amounts("\n".join(_budget_rows(wallets))))
 
 
 def _budget_rows(wallets: list[WalletBudgets]) -> list[str]:
@@ -351,9 +258,9 @@ def _budget_rows(wallets: list[WalletBudgets]) -> list[str]:
         rows.append(f"wallet {wallet.wallet}" + (f" ({wallet.part_of})" if wallet.part_of else ""))
         if wallet.clock_in_doubt:
             rows.append("  the clock is in doubt, so nothing comes back: `assent clock confirm`")
-        shown = [one.lines for one in wallet.budgets] + [one.lines for one in wallet.grants]
-        for head, stands in shown:
-            rows += [f"  {one_line(head)}", f"    {one_line(stands)}"]
+        shown = [item.lines for item in wallet.budgets] + [item.lines for item in wallet.grants]
+        for title, usage in shown:
+            rows += [f"  {one_line(title)}", f"    {one_line(usage)}"]
         if wallet.digest is None:
             rows.append("  no policy is in force, so everything is refused")
         elif not shown:
@@ -362,4 +269,4 @@ def _budget_rows(wallets: list[WalletBudgets]) -> list[str]:
 
 
 OWNER_TOOLS: tuple[click.Command, ...] = (explain_policy, test_policy, simulate_policy, shadow_policy)
-"""The commands that tell the owner of one policy; `assent policy` has them all."""
+"""The subcommands of `assent policy` that this module defines."""

@@ -1,4 +1,4 @@
-"""A history in a file, for a user without a node: past payments as JSON, made into events to try a draft on."""
+"""Parse a JSON file of past payments, so that a draft profile can be simulated without a node."""
 
 from __future__ import annotations
 
@@ -51,26 +51,30 @@ class _History(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def read_history(file: Path, draft: Profile) -> tuple[Event, ...]:
-    """The events in a file; ConfigError naming the file and the place in it."""
+    """Return the payments in a history file as events. Raise ConfigError, with the file and JSON path, if it is
+    invalid.
+    """
     try:
-        found = msgspec.json.decode(read_settings_text(file), type=_History, strict=True)
+        history = msgspec.json.decode(read_settings_text(file), type=_History, strict=True)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise ConfigError(f"{file}: is no history: {error}") from None
-    wallet = found.wallet
+        raise ConfigError(f"{file}: invalid history file: {error}", code="invalid-history") from None
+    wallet = history.wallet
     if wallet.threshold > wallet.nodes or (wallet.roles and len(wallet.roles) != wallet.nodes):
         raise ConfigError(
-            f"{file}: $.wallet: {wallet.threshold} of {wallet.nodes} nodes, {len(wallet.roles)} roles"
+            f"{file}: $.wallet: {wallet.threshold} of {wallet.nodes} nodes with {len(wallet.roles)} roles is invalid; "
+            "the threshold cannot exceed the nodes, and `roles` needs one role for each node",
+            code="invalid-history",
         )
     shape = CaseWallet(wallet.nodes, wallet.threshold, wallet.roles)
-    return tuple(_event(past, number, shape, draft, file) for number, past in enumerate(found.events))
+    return tuple(_event(past, number, shape, draft, file) for number, past in enumerate(history.events))
 
 
 def _event(past: _Past, number: int, wallet: CaseWallet, draft: Profile, file: Path) -> Event:
-    said = Outcome[past.said.upper()]
+    outcome = Outcome[past.said.upper()]
     case = Case(
         name=shown(past.id, 64) or f"event {number + 1}",
         line=0,
-        expect=said,
+        expect=outcome,
         tags=(),
         pays=tuple(_payment(paid, f"{file}: $.events[{number}].pay", draft) for paid in past.pay),
         at_ms=past.at_ms,
@@ -79,7 +83,7 @@ def _event(past: _Past, number: int, wallet: CaseWallet, draft: Profile, file: P
         fee_sats=past.fee_sats,
         inputs=past.inputs,
     )
-    return event_of(draft, case, number, said=said, signed=past.signed)
+    return event_of(draft, case, number, said=outcome, signed=past.signed)
 
 
 def _payment(paid: _Paid, where: str, draft: Profile) -> CasePayment:
@@ -90,6 +94,7 @@ def _payment(paid: _Paid, where: str, draft: Profile) -> CasePayment:
         script = bytes.fromhex(raw) if raw != paid.to else read_payee(paid.to, draft.network)
     except ValueError:
         raise ConfigError(
-            f"{where}: `{shown(paid.to)}` is no address of {draft.network.value}, nor `own` or `script:HEX`"
+            f"{where}: `{shown(paid.to)}` must be a {draft.network.value} address, `own` or `script:HEX`",
+            code="invalid-history",
         ) from None
     return CasePayment(script, paid.sats, shown(paid.to))

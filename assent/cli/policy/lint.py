@@ -1,4 +1,4 @@
-"""`assent policy lint` and `who-can`: what is odd in profiles, and what a wallet's profiles come to together."""
+"""`assent policy lint` and `who-can`: check profiles for mistakes, and analyze the profiles of a wallet together."""
 
 from __future__ import annotations
 
@@ -32,37 +32,47 @@ _FILES = click.argument("files", nargs=-1, required=True, type=click.Path(path_t
 _BASE = click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="The profile that the files extend (default: NAME.yaml beside).",
+    help="File of the profile that FILES extend (default: NAME.yaml in the same directory).",
 )
 _THRESHOLD = click.option(
-    "--threshold", type=click.IntRange(1, 128), default=2, show_default=True, help="How many nodes must sign."
+    "--threshold",
+    type=click.IntRange(1, 128),
+    default=2,
+    show_default=True,
+    help="Number of nodes that must sign.",
 )
 _ROLES = click.option(
-    "--roles", default="", help="The nodes' roles, as home,phone,offline (default: the names)."
+    "--roles",
+    default="",
+    help="Comma-separated role of each file's node, such as home,phone,offline (default: the profiles' names).",
 )
-
-
-# Reading.
 
 
 def read_profiles(files: Sequence[Path], base: Path | None) -> list[Profile]:
-    """The profiles in these files; one that extends another is read with the base, or with NAME.yaml beside it.
+    """Parse profile files. One with `extends: NAME` is read with `base`, or else with NAME.yaml in its
+    directory.
 
-    ConfigError names file and line of what does not load.
+    Raises ConfigError, with the file and line, if a profile is invalid.
     """
-    return [profile_of(read_profile_files(file, base, None, some=True), str(file)) for file in files]
+    return [profile_of(read_profile_files(file, base, None, shared_base=True), str(file)) for file in files]
 
 
-def _named(profiles: Sequence[Profile], roles: str) -> dict[str, Profile]:
-    """Each profile under the role of its node; UsageError where that is not clear."""
+def _by_role(profiles: Sequence[Profile], roles: str) -> dict[str, Profile]:
+    """Index the profiles by their nodes' roles. Raise UsageError if the roles are duplicated or do not match
+    the files.
+    """
     given = [role.strip() for role in roles.split(",") if role.strip()]
     names = given if len(given) == len(profiles) else [profile.name for profile in profiles]
-    twice = next((name for name in names if names.count(name) > 1), None)
-    if twice is not None:
-        raise UsageError(f"two files are for the role {one_line(twice)}; give each its own with --roles")
+    duplicate = next((name for name in names if names.count(name) > 1), None)
+    if duplicate is not None:
+        raise UsageError(
+            f"two files have the role {one_line(duplicate)}; give each file its own role with --roles",
+            code="duplicate-role",
+        )
     if given and not set(names) <= set(given):
         raise UsageError(
-            f"--roles names {len(given)} roles for {len(profiles)} files; name one for each file"
+            f"--roles names {len(given)} roles for {len(profiles)} files; name one for each file",
+            code="role-count-mismatch",
         )
     return dict(zip(names, profiles, strict=True))
 
@@ -73,24 +83,26 @@ def _survey(profiles: dict[str, Profile], threshold: int, stolen: Sequence[str] 
     groups = None if not stolen else [[role for name in stolen for role in name.split(",")]]
     try:
         return survey(profiles, threshold=threshold, now_ms=time.time_ns() // 1_000_000, stolen=groups)
-    except ValueError as wrong:
-        raise UsageError(str(wrong)) from None
+    except ValueError as error:
+        raise UsageError(str(error), code="invalid-survey") from None
 
 
-# Lint.
-
-
-@click.command("lint", short_help="What is odd in profiles, and how to mend it.")
+@click.command("lint", short_help="Check profiles for mistakes and suggest fixes.")
 @common
 @_FILES
 @_THRESHOLD
 @_ROLES
 @_BASE
 @click.option(
-    "--roster", "roster_file", type=click.Path(path_type=Path), help="The roster file: are all names in it?"
+    "--roster",
+    "roster_file",
+    type=click.Path(path_type=Path),
+    help="Roster file against which to check the names and roles in the profiles.",
 )
 @click.option(
-    "--offline", is_flag=True, help="The last of FILES is for a device without network, and so without clock."
+    "--offline",
+    is_flag=True,
+    help="Treat the last of FILES as the profile of an air-gapped signer, which has no trusted clock.",
 )
 def lint(
     call: Call,
@@ -102,9 +114,10 @@ def lint(
     roster_file: Path | None,
     offline: bool,
 ) -> None:
-    """Say what is odd in profiles, and how to mend it; several FILES are looked at together, too.
+    """Check profiles for mistakes and risky rules, and suggest a fix for each.
 
-    Several FILES are the profiles of one wallet, one per node. Exit code 3 when there is an error among the remarks.
+    Several FILES are taken as the profiles of one wallet, one for each node, and are also checked together.
+    Exit with code 3 if any finding is an error.
     """
     from policy.exposure.survey import MAX_NODES
     from policy.linting.profile import Known, Severity
@@ -112,43 +125,49 @@ def lint(
     from policy.linting.together import lint_set
 
     profiles = read_profiles(files, base)
-    named = _named(profiles, roles)
+    named = _by_role(profiles, roles)
     members = tuple(role.strip() for role in roles.split(",") if role.strip()) or tuple(named)
     wallet = _wallet(profiles[0], members, threshold)
     names = None if roster_file is None else _names(roster_file)
     known = Known(wallet, names, time.time_ns() // 1_000_000, MAX_REQUEST_LIFE_MS)
-    found = [
+    by_file = [
         (str(file), look(profile, replace(known, is_offline=offline and file == files[-1])))
         for file, profile in zip(files, profiles, strict=True)
     ]
     if 1 < len(named) == len(members) and len(members) <= MAX_NODES:
-        found.append(("set", lint_set(named, _survey(named, threshold))))
+        by_file.append(("set", lint_set(named, _survey(named, threshold))))
     elif len(members) > MAX_NODES:
-        call.output.talk(f"{len(members)} nodes have too many quorums to try; each file is looked at alone")
-    every = [remark for _, remarks in found for remark in remarks]
-    errors = sum(remark.severity is Severity.ERROR for remark in every)
+        call.output.talk(
+            f"{len(members)} nodes form too many quorums to check together; checking each file alone"
+        )
+    all_remarks = [remark for _, remarks in by_file for remark in remarks]
+    errors = sum(remark.severity is Severity.ERROR for remark in all_remarks)
     call.output.give(
         {
-            "remarks": [_remark(name, remark) for name, remarks in found for remark in remarks],
+            "remarks": [_remark(name, remark) for name, remarks in by_file for remark in remarks],
             "errors": errors,
         },
-        "\n".join(line for name, remarks in found for line in _remark_lines(name, remarks)),
+        "\n".join(line for name, remarks in by_file for line in _remark_lines(name, remarks)),
     )
     if errors:
-        raise ConfigError(f"{errors} error{'' if errors == 1 else 's'} in {len(files)} file(s)")
+        raise ConfigError(
+            f"{errors} error{'' if errors == 1 else 's'} in {len(files)} file(s); the report suggests a fix for each",
+            code="policy-lint-failed",
+        )
 
 
 def _wallet(profile: Profile, members: tuple[str, ...], threshold: int) -> WalletFacts | None:
-    """The wallet that these nodes would hold; None where there is but one, and nothing is known of the others."""
+    """Return the wallet that these nodes would hold, or None if only one node is known."""
     if len(members) == 1:
         return None
     if threshold > len(members):
-        raise UsageError(f"--threshold {threshold} is more than the {len(members)} nodes there are")
+        raise UsageError(
+            f"--threshold {threshold} exceeds the number of nodes, {len(members)}", code="invalid-threshold"
+        )
     return WalletFacts(True, "wallet", profile.network, len(members), threshold, 20, (1, 1), members)
 
 
 def _remark(name: str, remark: Remark) -> dict[str, str | int]:
-    """One remark for `--json`."""
     return {
         "file": name,
         "line": remark.line,
@@ -160,7 +179,7 @@ def _remark(name: str, remark: Remark) -> dict[str, str | int]:
 
 
 def _names(file: Path) -> Names:
-    """Whom a roster file knows."""
+    """Return the node roles, client names and approver roles in a roster file."""
     from assent._device.roster import read_roster
     from policy.linting.remarks import Names
 
@@ -176,10 +195,10 @@ def _names(file: Path) -> Names:
 def _remark_lines(name: str, remarks: Iterable[Remark]) -> list[str]:
     lines = [f"{one_line(name)}:"]
     for remark in remarks:
-        place = f"line {remark.line}, {remark.path}" if remark.line else remark.path
+        position = f"line {remark.line}, {remark.path}" if remark.line else remark.path
         if remark.path == "set":
-            place = "together"
-        lines += _wrapped(f"{remark.severity.name.lower()}: {place}: {remark.text}", "  ", "    ")
+            position = "together"
+        lines += _wrapped(f"{remark.severity.name.lower()}: {position}: {remark.text}", "  ", "    ")
         lines += _wrapped(f"mend: {remark.mend}", "    ", "      ")
     return lines if len(lines) > 1 else [f"{one_line(name)}: nothing to say"]
 
@@ -190,15 +209,16 @@ def _wrapped(text: str, first: str, rest: str) -> list[str]:
     )
 
 
-# Who can.
-
-
-@click.command("who-can", short_help="Who can sign what, and what a thief could take.")
+@click.command("who-can", short_help="Show who can sign what, and what a thief could take.")
 @common
 @_FILES
 @_THRESHOLD
 @_ROLES
-@click.option("--stolen", multiple=True, help="Devices that a thief has (default: each one in turn).")
+@click.option(
+    "--stolen",
+    multiple=True,
+    help="Comma-separated roles of the stolen devices; repeatable (default: each device in turn).",
+)
 @_BASE
 def who_can(
     call: Call,
@@ -209,16 +229,19 @@ def who_can(
     stolen: tuple[str, ...],
     base: Path | None,
 ) -> None:
-    """Show who can sign what with the profiles in FILES, one per node, and the worst loss if devices are stolen."""
-    named = _named(read_profiles(files, base), roles)
-    found = _survey(named, threshold, stolen)
-    call.output.give(_facts(found), "\n".join(_pages(found)))
+    """Show which nodes can sign which payments, and the worst loss if devices are stolen.
+
+    FILES are the profiles of one wallet, one for each node.
+    """
+    named = _by_role(read_profiles(files, base), roles)
+    survey = _survey(named, threshold, stolen)
+    call.output.give(_facts(survey), "\n".join(_survey_lines(survey)))
 
 
-def _facts(found: Survey) -> dict[str, object]:
+def _facts(survey: Survey) -> dict[str, object]:
     return {
-        "threshold": found.t,
-        "roles": list(found.roles),
+        "threshold": survey.t,
+        "roles": list(survey.roles),
         "bands": [
             {
                 "place": band.place.name,
@@ -236,13 +259,16 @@ def _facts(found: Survey) -> dict[str, object]:
                 "after_waiting": _lists(band.waiting),
                 "with_yeses": _lists(band.asked),
             }
-            for band in found.bands
+            for band in survey.bands
         ],
-        "after_loss": [{"lost": list(kept.lost), "largest_sats": dict(kept.places)} for kept in found.kept],
+        "after_loss": [
+            {"lost": list(remaining.lost), "largest_sats": dict(remaining.places)}
+            for remaining in survey.kept
+        ],
         "rescue": {
-            "places": list(found.rescue.places),
-            "always": list(found.rescue.always),
-            "gap": found.rescue.gap,
+            "places": list(survey.rescue.places),
+            "always": list(survey.rescue.always),
+            "gap": survey.rescue.gap,
         },
         "worst_losses": [
             {
@@ -257,9 +283,9 @@ def _facts(found: Survey) -> dict[str, object]:
                     for p in loss.plan
                 ],
             }
-            for loss in found.losses
+            for loss in survey.losses
         ],
-        "notes": list(found.notes),
+        "notes": list(survey.notes),
     }
 
 
@@ -267,87 +293,87 @@ def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
     return [sorted(quorum) for quorum in quorums]
 
 
-def _pages(found: Survey) -> list[str]:
-    lines = [f"{found.t} of {len(found.roles)} sign: {', '.join(found.roles)}. Amounts in sat."]
-    for place in dict.fromkeys(band.place for band in found.bands):
+def _survey_lines(survey: Survey) -> list[str]:
+    lines = [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
+    for place in dict.fromkeys(band.place for band in survey.bands):
         lines += ["", f"Pay {place.name}" if not place.own else "Move coins within the wallet"]
-        lines += _band_lines(found, [band for band in found.bands if band.place == place])
-    lines += ["", f"After losing any {len(found.roles) - found.t}, in one payment, with every yes:"]
-    for kept in found.kept:
-        said = [
-            f"{name} {'everything' if most is None else f'up to {most:_}'}"
-            for name, most in kept.places
-            if most != 0 and name != "the wallet itself"
+        lines += _band_lines(survey, [band for band in survey.bands if band.place == place])
+    lines += ["", f"After losing any {len(survey.roles) - survey.t}, in one payment, with every approval:"]
+    for remaining in survey.kept:
+        limits = [
+            f"{name} {'everything' if max_sats is None else f'up to {max_sats:_}'}"
+            for name, max_sats in remaining.places
+            if max_sats != 0 and name != "the wallet itself"
         ]
-        lost = " and ".join(kept.lost) or "nothing"
-        lines += _wrapped(f"without {lost}: {'; '.join(said) or 'nobody can be paid'}", "  ", "      ")
-    if found.rescue.always:
-        lines += _wrapped(f"Rescue: everything can always go to {', '.join(found.rescue.always)}.", "", "  ")
+        lost = " and ".join(remaining.lost) or "nothing"
+        lines += _wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
+    if survey.rescue.always:
+        lines += _wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
     else:
-        lines += _wrapped(f"No rescue path: {found.rescue.gap}.", "", "  ")
-    lines += ["", *_loss_lines(found)]
-    return [*lines, *(line for note in found.notes for line in _wrapped(f"Note: {note}.", "", "  "))]
+        lines += _wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
+    lines += ["", *_loss_lines(survey)]
+    return [*lines, *(line for note in survey.notes for line in _wrapped(f"Note: {note}.", "", "  "))]
 
 
-def _band_lines(found: Survey, bands: Sequence[Band]) -> list[str]:
+def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
     if all(answer.need is None for band in bands for answer in band.answers.values()):
         return ["  never, by nobody"]
-    width = max(7, min(11, (WIDTH - 22) // len(found.roles)))
-    shown = "".join(f"{role[: width - 1]:<{width}}" for role in found.roles)
+    width = max(7, min(11, (WIDTH - 22) // len(survey.roles)))
+    shown = "".join(f"{role[: width - 1]:<{width}}" for role in survey.roles)
     lines = [f"  {'up to':<20}{shown}".rstrip()]
     for band in bands:
         top = "any amount" if band.up_to is None else f"{band.up_to:_}"
         words = "".join(
-            f"{_word(None if answer.need is None else answer.need.words):<{width}}"
+            f"{_short_requirement(None if answer.need is None else answer.need.words):<{width}}"
             for answer in band.answers.values()
         )
         lines.append(f"  {top:<20}{words}".rstrip())
-        lines += _wrapped(_quorum_words(found, band), "      ", "        ")
+        lines += _wrapped(_quorum_words(survey, band), "      ", "        ")
     return lines
 
 
-def _word(need: str | None) -> str:
+def _short_requirement(need: str | None) -> str:
     if need is None:
         return "never"
     parts = need.split("+")
     return need if len(parts) == 1 else "+".join(part[0] for part in parts[:-1]) + "+" + parts[-1][:4]
 
 
-def _quorum_words(found: Survey, band: Band) -> str:
+def _quorum_words(survey: Survey, band: Band) -> str:
     if not band.asked:
         return "no quorum signs it"
-    said = []
+    parts = []
     if band.alone:
-        said.append(f"by themselves: {_groups(found, band.alone)}")
+        parts.append(f"by themselves: {_groups(survey, band.alone)}")
     if set(band.waiting) - set(band.alone):
-        said.append(f"after a wait: {_groups(found, band.waiting)}")
+        parts.append(f"after a wait: {_groups(survey, band.waiting)}")
     if set(band.asked) - set(band.waiting):
-        said.append(f"with every yes: {_groups(found, band.asked)}")
-    return "; ".join(said)
+        parts.append(f"with every approval: {_groups(survey, band.asked)}")
+    return "; ".join(parts)
 
 
-def _groups(found: Survey, quorums: Sequence[Quorum]) -> str:
+def _groups(survey: Survey, quorums: Sequence[Quorum]) -> str:
     from math import comb
 
     sizes = {len(quorum) for quorum in quorums}
-    if len(sizes) == 1 and len(quorums) == comb(len(found.roles), min(sizes)):
+    if len(sizes) == 1 and len(quorums) == comb(len(survey.roles), min(sizes)):
         return f"any {min(sizes)}"
-    names = ["+".join(role for role in found.roles if role in quorum) for quorum in quorums]
+    names = ["+".join(role for role in survey.roles if role in quorum) for quorum in quorums]
     return ", ".join(names[:6]) + (f" and {len(names) - 6} more" if len(names) > 6 else "")
 
 
-def _loss_lines(found: Survey) -> list[str]:
-    if not any(loss.stolen for loss in found.losses):
+def _loss_lines(survey: Survey) -> list[str]:
+    if not any(loss.stolen for loss in survey.losses):
         return ["Whoever steals one node can sign anything: one signature is enough."]
-    lines = ["The most that can leave without a yes, if a thief has"]
-    for stolen in dict.fromkeys(loss.stolen for loss in found.losses):
+    lines = ["The most that can leave without an approval, if a thief has"]
+    for stolen in dict.fromkeys(loss.stolen for loss in survey.losses):
         lines.append(f"  {' and '.join(stolen)}")
-        mine = [loss for loss in found.losses if loss.stolen == stolen]
-        for window in dict.fromkeys(str(loss.window) for loss in mine):
-            there = {loss.place: loss for loss in mine if str(loss.window) == window}
-            anywhere, stranger = there[""], there["a stranger"]
-            said = f"in {window}: {_loss(anywhere)}; to an address of his own: {_loss(stranger)}"
-            lines += _wrapped(said, "    ", "      ")
+        losses = [loss for loss in survey.losses if loss.stolen == stolen]
+        for window in dict.fromkeys(str(loss.window) for loss in losses):
+            by_payee = {loss.place: loss for loss in losses if str(loss.window) == window}
+            anywhere, stranger = by_payee[""], by_payee["a stranger"]
+            summary = f"in {window}: {_loss(anywhere)}; to an address of his own: {_loss(stranger)}"
+            lines += _wrapped(summary, "    ", "      ")
     return lines
 
 
@@ -360,4 +386,4 @@ def _loss(loss: Loss) -> str:
 
 
 TOOLS: tuple[click.Command, ...] = (lint, who_can)
-"""The commands that only think about profiles; `assent policy` has them all."""
+"""The subcommands of `assent policy` that this module defines. They need no node."""

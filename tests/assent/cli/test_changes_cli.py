@@ -235,7 +235,7 @@ def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixt
         assert given(capsys)["base"] == WITH_NODES
         assert run(["policy", "set", "over.yaml", "--base", "alone.yaml", *AT, *PASS]) == 5
         assert run(["policy", "set", "tight.yaml", "--base", "loose.yaml", *AT, *PASS]) == 2
-        assert "extends nothing" in said(capsys)
+        assert "has no `extends`" in said(capsys)
         (home / "changing.yaml").unlink()
         assert run(["policy", "set", "over.yaml", *AT, *PASS]) == 3
         assert "changing.yaml" in said(capsys)

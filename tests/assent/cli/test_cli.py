@@ -262,14 +262,14 @@ def test_what_needs_something_first_says_what(home: Path, capsys: pytest.Capture
             3,
             "assent roster accept",
         ),
-        (["pending", "--datadir", "one"], 3, "no Assent process runs here"),
-        (["approve", "0123456789", "--datadir", "one", *PASS], 3, "no Assent process runs here"),
-        (["refuse", "0123456789", "--datadir", "one"], 3, "no Assent process runs here"),
+        (["pending", "--datadir", "one"], 3, "`assent node run`"),
+        (["approve", "0123456789", "--datadir", "one", *PASS], 3, "`assent node run`"),
+        (["refuse", "0123456789", "--datadir", "one"], 3, "`assent node run`"),
         (["pending", "--datadir", "laptop"], 3, "a client's data directory"),
         (["address", "--datadir", "laptop"], 3, "no finished wallet"),
         (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "no wallet w here"),
         (["backup", "show", "--datadir", "laptop"], 3, "no finished wallet"),
-        (["policy", "show", "--datadir", "one"], 3, "no policy is in force"),
+        (["policy", "show", "--datadir", "one"], 3, "`assent policy set FILE`"),
     ]
     for arguments, code, said in cases:
         assert run(arguments) == code, arguments
@@ -295,7 +295,7 @@ def test_mainnet_waits_for_the_config(home: Path, capsys: pytest.CaptureFixture[
     config = home / "home" / "mainnet" / "config.yaml"
     config.write_text(config.read_text().replace("allow_mainnet: false", "allow_mainnet: true"))
     assert run(["policy", "show", "--datadir", "home"]) == 3
-    assert "no policy is in force" in error_of(capsys)
+    assert "`assent policy set FILE`" in error_of(capsys)
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,8 @@ def told(home: Home, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.Mon
 @pytest.mark.parametrize("party", PARTIES)
 def test_which_of_several_wallets_is_asked_for_by_name(told: Any, party: str) -> None:
     error = told(party, "show", code=2)["error"]
-    assert error["text"] == "say which wallet: vault, savings"
+    assert error["code"] == "ambiguous-wallet"
+    assert error["text"].endswith("vault, savings")
     for name in ("vault", "savings"):
         assert told(party, "show", "--wallet", name)["wallet"] == name
 

@@ -119,7 +119,7 @@ def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str]) -> No
 def test_a_part_of_nothing_is_said_at_once(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     with home.running():
         assert run([*MAKE[:-1], "1", *AT_NODE, *PASS]) == 0
-        assert "rounds down to nothing: name a node with --must-sign" in capsys.readouterr().err
+        assert "rounds down to nothing; name a node with --must-sign" in capsys.readouterr().err
 
 
 def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
@@ -137,7 +137,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert run(["grant", "list", *AT_NODE]) == 0
     assert "  100_000sat in 12 payments granted in all" in capsys.readouterr().out
     assert run(["grant", "revoke", "0" * 8, *AT_NODE]) == 2
-    assert "no such grant" in said(capsys)
+    assert "00000000; `assent grant list`" in said(capsys)
     assert run(["grant", "revoke", "xy", *AT_NODE]) == 2
     assert run(["grant", "revoke", str(made["id"]), *AT_NODE]) == 0
     assert kinds(home)[-2:] == ["grant", "grant-revoked"]
@@ -162,7 +162,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
         ("--until", "2029-02-30", "--until: write the last day"),
         ("--until", "9999-12-31", "--until: write the last day"),
         ("--payments", "0", "--payments"),
-        ("--wallet", "other", "--wallet: name one"),
+        ("--wallet", "other", "wallets: vault"),
         ("--until", "2020-01-01", "must be in the future"),
         ("--until", "2039-01-01", "at most three years ahead"),
     ],
@@ -176,10 +176,9 @@ def test_bad_input_grants_nothing(
     assert "grant" not in kinds(home)
 
 
-def test_a_client_grants_nothing(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
-    capsys.readouterr()
+def test_a_client_grants_nothing(home: Home, last_error) -> None:
     assert run([*MAKE, "--datadir", "client", *PASS]) == 3
-    assert "a grant is a node's" in said(capsys)
+    assert last_error() == "wrong-role"
 
 
 # Intents.

@@ -114,7 +114,7 @@ def test_golden_cases_are_told_one_by_one_and_a_failure_is_exit_3(
     assert "FAIL bad.yaml:8: a friend: refuse, expected approve with policy-tier\n" in out
     assert "       others receive 10_000_000sat; the maximum is 1_000_000sat" in out
     assert out.endswith("3 of 4 cases pass\n")
-    assert err == "assent: 1 of 4 cases fail\n"
+    assert err == "assent: 1 of 4 cases fail; fix the profile or its `tests`\n"
     assert run(["policy", "test", "bad.yaml", "--json"]) == 3
     facts = given(capsys)
     assert (facts["passed"], facts["failed"]) == (1, 1)
@@ -203,12 +203,12 @@ def test_a_history_in_a_file_is_tried_on_a_draft(here: Path, capsys: pytest.Capt
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("{", "is no history"),
-        ("[]", "is no history"),
+        ("{", "invalid history file"),
+        ("[]", "invalid history file"),
         ('{"events": [{"at_ms": 1}]}', "$.events[0]"),
         ('{"events": [], "wallets": {}}', "wallets"),
         ('{"events": [], "wallet": {"nodes": 2, "threshold": 3}}', "3 of 2 nodes"),
-        ('{"events": [{"at_ms": 1, "pay": [{"to": "bc1qfoo", "sats": 1}], "said": "ask"}]}', "no address of regtest"),
+        ('{"events": [{"at_ms": 1, "pay": [{"to": "bc1qfoo", "sats": 1}], "said": "ask"}]}', "a regtest address"),
         ('{"events": [{"at_ms": 1, "pay": [{"to": "own", "sats": 1.5}], "said": "ask"}]}', "sats"),
         ('{"events": [{"at_ms": 1, "pay": [{"to": "own", "sats": 1}], "said": "maybe"}]}', "maybe"),
     ],
@@ -231,8 +231,8 @@ def test_a_bad_history_is_one_line(
         (["policy", "explain", "nowhere.yaml"], 3, "no such file"),
         (["policy", "simulate", "cases.yaml", "--history", "nowhere.json"], 3, "no such file"),
         (["policy", "test"], 2, "FILES"),
-        (["policy", "shadow"], 2, "give FILE to begin"),
-        (["policy", "shadow", "cases.yaml", "--off"], 2, "give FILE to begin"),
+        (["policy", "shadow"], 2, "exactly one of FILE"),
+        (["policy", "shadow", "cases.yaml", "--off"], 2, "exactly one of FILE"),
         (["explain", "zz"], 2, "at least 8 hex digits"),
         (["policy", "explain", "broken.yaml"], 3, "broken.yaml:1"),
     ],
@@ -250,7 +250,9 @@ def test_bad_input_is_one_line(
 
 
 @pytest.mark.slow
-def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_verdict_is_told_with_what_would_change_it(
+    home: Home, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     big = signed(home, "big", 90_000)
     capsys.readouterr()
     with home.running():
@@ -274,7 +276,8 @@ def test_a_verdict_is_told_with_what_would_change_it(home: Home, capsys: pytest.
             "advice": "the owner's approval (`assent approve`)",
         }
         assert run(["explain", "00" * 32, *AT_NODE]) == 2
-        assert "no request of id" in fault(capsys)
+        assert "00" * 32 in fault(capsys)
+        assert last_error() == "unknown-id"
 
 
 @pytest.mark.slow

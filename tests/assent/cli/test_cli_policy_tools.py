@@ -54,7 +54,7 @@ def test_errors_exit_with_3_and_say_how_to_mend(tmp_path: Path, capsys: pytest.C
     out, err = capsys.readouterr()
     assert "error: line 9, tiers[0].when.sent_above" in out
     assert "mend: raise limits.amount.sent" in out
-    assert err.splitlines() == ["assent: 1 error in 1 file(s)"]
+    assert err.splitlines() == ["assent: 1 error in 1 file(s); the report suggests a fix for each"]
     assert run(["policy", "lint", written(tmp_path, "home"), "--json"]) == 3
     out, err = capsys.readouterr()
     assert json.loads(out)["errors"] == 1
@@ -97,7 +97,7 @@ def test_who_can(capsys: pytest.CaptureFixture[str]) -> None:
     assert all(len(line) <= 80 for line in text.splitlines())
     assert "Pay friends" in text
     assert "by themselves: home+phone" in text
-    assert "The most that can leave without a yes, if a thief has" in text
+    assert "The most that can leave without an approval, if a thief has" in text
     assert "to an address of his own: nothing" in text
 
 
@@ -138,11 +138,11 @@ def test_one_signature_is_enough(tmp_path: Path, capsys: pytest.CaptureFixture[s
     ("arguments", "code", "says"),
     [
         (["who-can", THREE[0]], 2, "a threshold of 2 needs that many profiles"),
-        (["who-can", THREE[0], THREE[0]], 2, "two files are for the role home"),
+        (["who-can", THREE[0], THREE[0]], 2, "two files have the role home"),
         (["who-can", *THREE, "--roles", "a,b"], 2, "--roles names 2 roles for 3 files"),
         (["who-can", *THREE, "--stolen", "vault"], 2, "no node has the role vault"),
         (["who-can", *THREE, "--stolen", "home,phone"], 2, "can sign anything"),
-        (["lint", *THREE, "--threshold", "4"], 2, "--threshold 4 is more than the 3 nodes there are"),
+        (["lint", *THREE, "--threshold", "4"], 2, "--threshold 4 exceeds the number of nodes, 3"),
         (["lint", "nowhere.yaml"], 3, "no such file"),
         (["lint", FIVE[0], "--base", "nowhere.yaml"], 3, "nowhere.yaml: no such file"),
         (["lint"], 2, "Missing argument"),

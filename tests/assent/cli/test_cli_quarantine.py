@@ -8,8 +8,9 @@ import pytest
 from msgspec.structs import replace
 from worlds.older_disks import lived, put_back, quarantine
 
+from assent._client.cluster_status import node_heard
 from assent.cli.quarantine import head_lines
-from assent.cli.status import _node_heard, _node_line
+from assent.cli.status import _node_line
 from cluster.admin.node_facts import heads_facts
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.replies import Heads
@@ -58,9 +59,9 @@ def test_only_the_owner_ends_a_quarantine() -> None:
 
     def end(peer: str = "", *, signer: str = "node0") -> object:
         challenge, _ = handler.handle({"do": "challenge"}, now, world.entropy())
-        request = {"do": "end-quarantine", "peer": peer, **challenge}
+        request = {"do": "end-quarantine", "peer": peer, "challenge": challenge.challenge}
         facts, _ = handler.handle(proof_of(request, world.seats[signer].identity.sign), now, world.entropy())
-        return facts["lineage"]
+        return facts.lineage
 
     for wrong, said in (("", "not in quarantine"), ("node1", "not marked as untrusted")):
         with pytest.raises(StateError, match=said):
@@ -86,11 +87,11 @@ def beat(age_ms: int) -> Heartbeat:
 
 def test_a_client_sees_whom_the_coordinator_hides() -> None:
     fresh, old = NodeView("online", beat=beat(3_000)), NodeView("online", beat=beat(200_000))
-    assert _node_line(_node_heard("home", fresh, time.time_ns() // 1_000_000)) == (
+    assert _node_line(node_heard("home", fresh, time.time_ns() // 1_000_000)) == (
         "  node home: online, signed heartbeat 3 s ago"
     )
     for hidden, new in ((old, False), (NodeView("unreachable"), True)):
-        line = _node_line(_node_heard("home", hidden, time.time_ns() // 1_000_000))
+        line = _node_line(node_heard("home", hidden, time.time_ns() // 1_000_000))
         assert "HIDDEN" in line
         assert ("just started" in line) is new
 

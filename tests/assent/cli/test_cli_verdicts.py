@@ -6,7 +6,7 @@ import pytest
 from worlds.world import World
 
 from assent._client.verdicts import Verdicts, outcome_error, report_news
-from assent.cli.approvals import _not_yet
+from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
@@ -131,13 +131,11 @@ def test_an_owner_who_must_type_the_number_is_told_which(
 
 
 def test_a_yes_that_is_not_enough_says_what_is_missing() -> None:
-    assert "again with --number" in str(_not_yet("ask", [ASK_NUMBER]))
-    assert "`assent status` says which" in str(_not_yet("wait", [UNPROVEN]))
-    refused = _not_yet("refuse", ["policy-frozen"])
-    assert (refused.exit_code, str(refused)) == (
-        4,
-        "your yes is kept, but this node's policy still says refuse (policy-frozen)",
-    )
+    assert "again with --number" in str(not_yet_approved("ask", [ASK_NUMBER]))
+    assert "`assent status` names" in str(not_yet_approved("wait", [UNPROVEN]))
+    refused = not_yet_approved("refuse", ["policy-frozen"])
+    assert (refused.exit_code, refused.code) == (4, "approval-not-enough")
+    assert "refuse (policy-frozen)" in str(refused)
 
 
 def test_a_coin_further_ahead_than_somebody_looks_names_the_way(world: World, asked: SigningView) -> None:

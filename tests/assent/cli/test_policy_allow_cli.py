@@ -39,8 +39,8 @@ change: {{nodes: [node0, role1], cooldown: 24h}}
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("assent.cli.policy.allow.LOOK_S", 0.05)
-    monkeypatch.setattr("assent.cli.policy.allow.LATE_S", 0.1)
+    monkeypatch.setattr("assent._device.allow_payee.POLL_S", 0.05)
+    monkeypatch.setattr("assent._device.allow_payee.LINGER_S", 0.1)
     made = Home.make(tmp_path, POLICY)
     made.world.run(ms=10_000)
     return made
@@ -69,12 +69,12 @@ def test_it_proposes_and_agrees_to_what_allows_the_same_payee_and_no_more(
         code, said, told = allow(capsys, BOB, "--name", "bob")
         assert code == 5
         assert said["agreed"] == ["node1"]
-        assert "waiting for the owner of role1, who type there: assent policy allow" in told
+        assert "waiting for the owner of role1; they run: assent policy allow" in told
         [pending] = world.node("node0").policies.own.pending.values()
         assert pending.texts == Texts(with_payee(POLICY, "friends", BOB, "bob"))
         assert allow(capsys, BOB)[1]["change"]["id"] == pending.terms.id.hex(), "given again, it goes on"
         code, _, told = allow(capsys, CAROL)
-        assert "one with both takes its place" in told
+        assert "a combined change replaces it" in told
         [pending] = world.node("node0").policies.own.pending.values()
         assert BOB in pending.texts.text
         assert CAROL in pending.texts.text
@@ -88,10 +88,10 @@ def test_it_proposes_and_agrees_to_what_allows_the_same_payee_and_no_more(
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (("bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq",), 2, "no address of regtest"),
-        (("wpkh(nonsense)",), 2, "no descriptor"),
-        ((BOB, "--list", "foes"), 2, "no list foes"),
-        ((BOB, "--list", "blocked"), 2, "lets this node pay nobody more"),
+        (("bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq",), 2, "invalid-address"),
+        (("wpkh(nonsense)",), 2, "invalid-address"),
+        ((BOB, "--list", "foes"), 2, "unknown-payee-list"),
+        ((BOB, "--list", "blocked"), 2, "payee-list-allows-nothing"),
         ((FRIEND,), 0, ""),
         ((FRIEND, "--list", "friends"), 0, ""),
     ],
@@ -100,8 +100,8 @@ def test_what_cannot_be_allowed_says_why(
     home: Home, capsys: pytest.CaptureFixture[str], words: tuple[str, ...], code: int, says: str
 ) -> None:
     with home.running():
-        found, _, told = allow(capsys, *words)
-    assert (found, says in told) == (code, True), told
+        found, facts, told = allow(capsys, *words)
+    assert (found, facts.get("error", {}).get("code", "")) == (code, says), told
     assert not home.world.node("node0").policies.own.pending
 
 
@@ -119,5 +119,5 @@ def test_the_wallet_of_a_friend_is_allowed_by_its_descriptor(
 def test_a_policy_without_lists_is_not_asked_for_one(tmp_path: Path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     with Home.make(tmp_path, ready_profiles()["drawer"]).running():
-        code, _, told = allow(capsys, BOB)
-    assert (code, "has no list of payees" in told) == (2, True), told
+        code, facts, told = allow(capsys, BOB)
+    assert (code, facts["error"]["code"]) == (2, "no-payee-list"), told

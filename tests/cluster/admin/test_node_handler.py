@@ -12,7 +12,7 @@ from msgspec.json import encode as encode_json
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
-from assent.cli.approvals import _with_words
+from assent._device.approvals import with_fingerprint
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.pending import (
@@ -73,7 +73,9 @@ def test_a_proposed_wallet_is_shown_with_its_exact_charter_and_approved(
     assert digest(bytes.fromhex(str(entry["charter"]))) == subject
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     words = match_words("charter", encode(world.charter()))
-    assert _with_words(convert(entry, Matter)).words == list(words), "as whoever proposes it reads them out"
+    assert with_fingerprint(convert(entry, Matter)).words == list(words), (
+        "as whoever proposes it reads them out"
+    )
     found = listed(table.send({"do": "find", "prefix": subject.hex()[:8]}), "found")
     assert [one["id"] for one in found] == [subject.hex()]
     assert table.send({"do": "find", "prefix": "00000000"}) == {"found": []}
@@ -114,7 +116,7 @@ def test_a_proof_is_good_once_and_not_for_long(world: World) -> None:
     request = {"do": "answer", "id": subject.hex(), "yes": True, "challenge": table.challenge()}
     proven = proof_of(request, table.owner.sign)
     world.advance(121_000)
-    with pytest.raises(AuthenticationError, match="expired"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "challenge-expired"):
         table.send(proven)
     fresh = proof_of({**request, "challenge": table.challenge()}, table.owner.sign)
     table.send(fresh)
@@ -128,7 +130,7 @@ def test_challenges_are_bounded(world: World) -> None:
     for _ in range(40):
         table.challenge()
     request = proof_of({"do": "confirm-clock", "challenge": first}, table.owner.sign)
-    with pytest.raises(AuthenticationError, match="expired"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "challenge-expired"):
         table.send(request)
 
 
@@ -216,7 +218,9 @@ def test_each_handler_asks_for_the_name_of_one_of_several_wallets(world: World) 
     world.make_wallet(1, "savings")
     assert told("savings") == {"savings"}
     for handler in (Table(world, "node0").handler, CoordinatorHandler(world.coordinator, identity, exact)):
-        with pytest.raises(UsageError, match="say which wallet: vault, savings"):
+        with pytest.raises(
+            UsageError, match="vault, savings", check=lambda error: error.code == "ambiguous-wallet"
+        ):
             handler.handle({"do": "backup", "wallet": ""}, world.now, world.entropy())
 
 

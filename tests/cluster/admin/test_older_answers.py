@@ -11,21 +11,19 @@ from pathlib import Path
 import pytest
 from msgspec import to_builtins
 
-from assent.cli.asking import understood
-from cluster.admin.pending import AnswerTaken, ChangeShown, Matter, PolicySet
-from cluster.admin.reports import DraftShown, Simulated, VerdictShown, WalletBudgets
+from cluster.admin import requests
 
-TYPES = {
-    "pending": dict[str, list[Matter]],
-    "find": dict[str, list[Matter]],
-    "answer": AnswerTaken,
-    "changes": dict[str, list[ChangeShown]],
-    "set-policy": PolicySet,
-    "explain": dict[str, list[VerdictShown]],
-    "budgets": dict[str, list[WalletBudgets]],
-    "simulate": Simulated,
-    "shadow-report": dict[str, list[DraftShown]],
-}
+TYPES = requests.by_verb(
+    requests.ListPending,
+    requests.Find,
+    requests.Decide,
+    requests.ListChanges,
+    requests.SetPolicy,
+    requests.Explain,
+    requests.GetBudgets,
+    requests.Simulate,
+    requests.GetShadowReport,
+)
 PRINTED = TYPES.keys() - {"find", "answer", "budgets"}
 ANSWERS = [
     json.loads(line) for line in Path(__file__).with_name("older_answers.jsonl").read_bytes().splitlines()
@@ -34,6 +32,8 @@ ANSWERS = [
 
 @pytest.mark.parametrize(("do", "reply"), ANSWERS)
 def test_an_older_answer_is_understood(do, reply):
-    found = understood(reply, TYPES[do])
+    found = TYPES[do].parse_reply(reply)
     if do in PRINTED:
         assert json.dumps(found, default=to_builtins) == json.dumps(reply)
+    if do == "budgets":
+        assert to_builtins(found) == reply

@@ -38,7 +38,7 @@ def test_a_request_says_whom_it_pays_and_what_comes_back() -> None:
     world, wallet = made(ASKS)
     view = world.request(wallet, payment(wallet, script=STRANGER, amount_sats=40_000, fee_sats=500))
     assert world.run(lambda: bool(world.node("node0").questions(world.now)))
-    [one] = send(world, do="pending")["pending"]
+    [one] = send(world, do="pending").pending
     assert one.id == view.subject.request_id.hex()
     stranger = script_to_address(STRANGER, Network.REGTEST)
     assert [(paid.to, paid.amount_sats) for paid in one.payments] == [(stranger, 40_000)]
@@ -70,7 +70,7 @@ def test_what_was_signed_is_listed_once_with_the_newest_first() -> None:
         world.request(wallet, payment(wallet, script=STRANGER, label=one)) for one in ("first", "second")
     ]
     assert world.run(lambda: all(view.final is not None for view in views))
-    found = send(world, do="signed")["signed"]
+    found = send(world, do="signed").signed
     signed = {one.id for one in found}
     assert len(signed) == len(found) > 0
     assert signed <= {view.subject.request_id.hex() for view in views}
@@ -84,8 +84,8 @@ def test_the_policy_in_force_in_words_and_what_another_would_change() -> None:
     assert (words.name, words.version) == ("friends", 1)
     assert any("5_000sat" in one.text for one in words.sentences)
     looser = send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "6_000sat"))
-    assert (looser["direction"], looser["waits"]) == ("looser", True)
-    assert not send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat"))["waits"]
+    assert (looser.direction, looser.waits) == ("looser", True)
+    assert not send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat")).waits
     with pytest.raises(StateError, match="unknown key"):
         send(world, do="weigh-policy", text="colour: blue")
     assert send(world, do="policy-words") == words, "nothing was changed"

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.admin.proofs import proof_of
-from cluster.admin.sessions import LONGEST_MS, MAY, Sessions, token_digest
+from cluster.admin.sessions import LONGEST_MS, SIGNABLE_KINDS, Sessions, token_digest
 from cluster.errors import AuthenticationError, UsageError
 from cluster.keys.seed import IdentityKey
 from cluster.machine.step import Now
@@ -25,7 +25,7 @@ def at(minutes: float, apart_ms: int = 0) -> Now:
 
 def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = OWNER) -> bytes:
     token = os.urandom(32)
-    challenge = node.handle({"do": "session-challenge"}, at(0), os.urandom(32))["challenge"]
+    challenge = node.handle({"do": "session-challenge"}, at(0), os.urandom(32)).challenge
     request = {
         "do": "unlock",
         "digest": token_digest(token).hex(),
@@ -52,7 +52,7 @@ def message(kind: Kind, sender: bytes = CLIENT.public, expires_at_ms: int = 1) -
 
 def says(node: Sessions, token: bytes, message: bytes, now: Now) -> bytes:
     request = {"do": "client-says", "token": token.hex(), "message": message.hex()}
-    return bytes.fromhex(str(node.handle(request, now, b"")["signature"]))
+    return bytes.fromhex(str(node.handle(request, now, b"").signature))
 
 
 @pytest.fixture
@@ -63,51 +63,51 @@ def node() -> Sessions:
 def test_it_asks_for_payments_until_its_time_is_over(node):
     token, exact = unlock(node), message(Kind.REQUEST)
     assert verify_signature(CLIENT.public, exact, says(node, token, SIGNATURE_DOMAIN + exact, at(14.9)))
-    assert node.handle({"do": "client-line", "token": token.hex()}, at(1), b"")["secret"] == b"line".hex()
-    with pytest.raises(AuthenticationError, match="locked"):
+    assert node.handle({"do": "client-line", "token": token.hex()}, at(1), b"").secret == b"line".hex()
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, SIGNATURE_DOMAIN + exact, at(15))
 
 
 def test_a_lock_a_restart_and_a_sleep_end_it(node):
     exact = SIGNATURE_DOMAIN + message(Kind.REQUEST)
     token = unlock(node)
-    with pytest.raises(AuthenticationError, match="locked"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, exact, at(1, apart_ms=6_000))
     token = unlock(node)
-    with pytest.raises(AuthenticationError, match="locked"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(Sessions(OWNER.public, CLIENT, b"line"), token, exact, at(1))
     node.handle({"do": "lock"}, at(1), b"")
-    with pytest.raises(AuthenticationError, match="locked"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, exact, at(1))
 
 
 def test_nothing_else_is_signed(node):
     """No new wallet, no drill, no intent, no owner's proof, and nothing that only begins like a letter."""
     token = unlock(node)
-    for kind in set(Kind) - MAY:
-        with pytest.raises(AuthenticationError, match="each time"):
+    for kind in set(Kind) - SIGNABLE_KINDS:
+        with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
             says(node, token, SIGNATURE_DOMAIN + message(kind), at(1))
     exact = message(Kind.REQUEST)
     for data in (exact, b"", b"assent/owner/v1\x00{}", SIGNATURE_DOMAIN, b"x" + SIGNATURE_DOMAIN + exact):
-        with pytest.raises(AuthenticationError, match="each time"):
+        with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
             says(node, token, data, at(1))
-    with pytest.raises(AuthenticationError, match="each time"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
         says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, OWNER.public), at(1))
 
 
 def test_no_message_counts_long_after_the_terminal_is_locked(node):
     token, day = unlock(node), 24 * 60 * MINUTE
     assert says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE), at(1))
-    with pytest.raises(AuthenticationError, match="each time"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
         says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE + 1), at(1))
 
 
 def test_only_the_owner_unlocks_and_for_an_hour_at_most(node):
-    with pytest.raises(AuthenticationError, match="not this node's owner's"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "invalid-proof"):
         unlock(node, owner=CLIENT)
     for life_ms in (0, -1, LONGEST_MS + 1):
-        with pytest.raises(UsageError, match="an hour at most"):
+        with pytest.raises(UsageError, check=lambda error: error.code == "invalid-field"):
             unlock(node, life_ms=life_ms)
     for token in (os.urandom(32), b""):
-        with pytest.raises(AuthenticationError, match="locked"):
+        with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
             says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST), at(0))

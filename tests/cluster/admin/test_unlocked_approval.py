@@ -39,7 +39,7 @@ class Terminal:
         self.handler = NodeHandler(
             world.node("node0"), b"", world.watch.judges["node0"], sessions=self.sessions
         )
-        challenge = self.sessions.handle({"do": "session-challenge"}, world.now, world.entropy())["challenge"]
+        challenge = self.sessions.handle({"do": "session-challenge"}, world.now, world.entropy()).challenge
         asked = {
             "do": "unlock",
             "digest": token_digest(self.token).hex(),
@@ -94,7 +94,7 @@ def test_a_small_payment_is_signed_by_a_yes_without_the_passphrase(world: Police
 def test_a_larger_payment_wants_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
     handler, view = Terminal(world), asked(world, wallet, 50_001)
-    with pytest.raises(AuthenticationError, match="each time"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
         handler.yes(view.subject.request_id)
     assert decision(world, view) is Decision.ASK
 
@@ -107,7 +107,7 @@ def test_a_stricter_policy_asks_again_after_a_yes_without_the_passphrase(world: 
     world.propose_policy("node0", SMALL.replace("    unlocked: true\n", ""))
     world.run(ms=1_000)
     assert decision(world, view) is Decision.ASK
-    with pytest.raises(AuthenticationError, match="each time"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
         handler.yes(view.subject.request_id)
     world.answer("node0", Answer(view.subject.request_id, True))
     assert decision(world, view) is Decision.APPROVE
@@ -119,7 +119,7 @@ def test_nothing_else_of_the_owners_goes_by_a_token(world: PolicedWorld) -> None
     subject = digest(encode(charter))
     assert world.run(lambda: all(world.node(name).plan(subject) for name in world.node_names))
     handler = Terminal(world)
-    with pytest.raises(AuthenticationError, match="each time"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
         handler.yes(subject)
     for do, more in {
         "confirm-clock": {},
@@ -139,13 +139,13 @@ def test_a_lock_the_time_and_a_restart_end_it(world: PolicedWorld) -> None:
     locked.sessions.handle({"do": "lock"}, world.now, b"")
     restarted.token = os.urandom(32)
     for handler in (locked, restarted):
-        with pytest.raises(AuthenticationError, match="locked"):
+        with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
             handler.yes(view.subject.request_id)
     request = {"do": "answer", "id": view.subject.request_id.hex(), "yes": True, "token": late.token.hex()}
     after = Now(world.now.wall_ms + LIFE_MS, world.now.monotonic_ms + LIFE_MS)
-    with pytest.raises(AuthenticationError, match="locked"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         late.handler.handle(request, after, world.entropy())
     fresh = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
-    with pytest.raises(AuthenticationError, match="locked"):
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         fresh.handle(request, world.now, world.entropy())
     assert decision(world, view) is Decision.ASK

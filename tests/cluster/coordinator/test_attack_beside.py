@@ -20,11 +20,8 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
-from assent._client import approver
+from assent._client import approver, policy_changes
 from assent._client.verdicts import Verdicts, outcome_error
-from assent.cli.call import Call
-from assent.cli.output import Output
-from assent.cli.policy import person_changes
 from assent.events import ignore
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
@@ -57,7 +54,6 @@ from cluster.wallets.scheme_table import SCHEMES
 from cluster.wallets.wallet import Wallet
 
 BOTH = ("coord", "other")
-CALL = Call(Output(as_json=False), None, None)
 
 
 def made(**more: object) -> tuple[World, Wallet]:
@@ -492,7 +488,7 @@ def test_a_command_looks_at_every_coordinator(
     hides: Callable[[World], Hook], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     world = company()
-    for module in (approver, person_changes, client_line):
+    for module in (approver, policy_changes, client_line):
         monkeypatch.setattr(module, "now", lambda: world.now)
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
@@ -504,7 +500,7 @@ def test_a_command_looks_at_every_coordinator(
     found = approver.find_request(Line(world, "ann", tmp_path), view.subject.request_id.hex(), ignore)
     assert found.subject.request_id == view.subject.request_id
     world.restart("ann")
-    change = person_changes._find_listed(CALL, Line(world, "ann", tmp_path), pending.terms.id.hex())
+    change = policy_changes.find_change(Line(world, "ann", tmp_path), pending.terms.id.hex(), ignore)
     assert change.terms.id == pending.terms.id
 
 

@@ -69,9 +69,9 @@ class Trial:
 
     def exported(self, name: str = "coord") -> list[Evidence]:
         """Everything that a machine holds letters of."""
-        listed = self.handler(name).handle({})["evidence"]
+        listed = self.handler(name).handle({}).evidence
         assert isinstance(listed, list)
-        files = [self.handler(name).handle({"id": one.id})["file"] for one in listed]
+        files = [self.handler(name).handle({"id": one.id}).file for one in listed]
         return [read_evidence(str(file).encode()) for file in files]
 
     def evidence(self, kind: str, *messages: SignedMessage) -> Evidence:
@@ -179,11 +179,11 @@ def test_records_that_fork_convict_and_those_that_grow_do_not() -> None:
     assert verdicts(statements("node1", "node2")[-60:]) == {""}
     for name in ("node1", "node2"):
         handler = EvidenceHandler(lambda: world.seats[name].disk, world.roster, lambda wallet_id: held)  # noqa: B023
-        listed = handler.handle({})["evidence"]
+        listed = handler.handle({}).evidence
         assert isinstance(listed, list)
         assert listed
         for one in listed:
-            proof = read_evidence(str(handler.handle({"id": one.id})["file"]).encode())
+            proof = read_evidence(str(handler.handle({"id": one.id}).file).encode())
             assert (proof.kind, convicts(proof)) == (FORKED, "node0")
 
 

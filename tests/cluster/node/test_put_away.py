@@ -55,10 +55,10 @@ def test_an_open_request_is_found_once_after_a_snapshot() -> None:
     handler = NodeHandler(world.node("node0"), encode(world.roster), world.watch.judges["node0"])
     find = {"do": "find", "prefix": request_id.hex()[:16]}
     before, _ = handler.handle(find, world.now, world.entropy())
-    assert len(before["found"]) == 1
+    assert len(before.found) == 1
     world.snapshot("node0", kept_ms=HOUR_MS)
     after, _ = handler.handle(find, world.now, world.entropy())
-    assert len(after["found"]) == 1, "`assent approve`, `reject` and `show` say: several ids start with it"
+    assert len(after.found) == 1, "`assent approve`, `reject` and `show` say: several ids start with it"
 
 
 def test_a_request_that_was_put_away_is_found_by_its_whole_id() -> None:
@@ -75,7 +75,7 @@ def test_a_request_that_was_put_away_is_found_by_its_whole_id() -> None:
         for length in (16, 64):
             prefix = view.subject.request_id.hex()[:length]
             found.append(
-                len(handler.handle({"do": "find", "prefix": prefix}, world.now, world.entropy())[0]["found"])
+                len(handler.handle({"do": "find", "prefix": prefix}, world.now, world.entropy())[0].found)
             )
         world.snapshot("node0", kept_ms=HOUR_MS)
     assert view.subject.request_id not in world.node("node0").signing.tickets.ended

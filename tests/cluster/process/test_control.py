@@ -131,12 +131,12 @@ def test_what_is_no_request_gets_one_line(path: Path, line: bytes) -> None:
 
 def test_sizes_are_bounded(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(path, lambda request: {"a": "x" * 9_000_000}):
-        with pytest.raises(PeerError, match="reply is too long"):
+        with pytest.raises(PeerError, check=lambda error: error.code == "control-too-long"):
             control_call(path, {})
-        with pytest.raises(PeerError, match="request is longer"):
+        with pytest.raises(PeerError, check=lambda error: error.code == "control-too-long"):
             control_call(path, {"a": "x" * module.MAX_REQUEST_BYTES})
         monkeypatch.setattr(module, "MAX_REQUEST_BYTES", 100)
-        assert raw(path, b"x" * 101)["error"] == "the request is too long"
+        assert raw(path, b"x" * 101)["code"] == "control-too-long"
 
 
 def test_an_answer_may_come_later(path: Path) -> None:
@@ -158,7 +158,7 @@ def test_an_answer_may_come_later(path: Path) -> None:
         for thread in threads:
             thread.join(5)
     assert sorted(map(str, replies)) == ["{'n': 0}", "{'n': 1}"]
-    with pytest.raises(ValueError, match="answered already"):
+    with pytest.raises(ValueError, match="already settled"):
         put_off[0].answer({})
 
 
@@ -174,7 +174,7 @@ def test_a_later_answer_may_be_an_error_or_be_abandoned(path: Path) -> None:
     with serving(path, later):
         with pytest.raises(Refused, match="after all"):
             control_call(path, {"now": True})
-        with pytest.raises(Waiting, match="no answer within"):
+        with pytest.raises(Waiting, check=lambda error: error.code == "control-timeout"):
             control_call(path, {}, 0.05)
         _until(lambda: put_off[-1].abandoned)
         put_off[-1].answer({"nobody": "hears"})
@@ -256,7 +256,7 @@ def test_a_living_process_is_not_pushed_aside(path: Path) -> None:
 def test_a_dead_socket_is_replaced(path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind(str(path))
-    with pytest.raises(StateError, match="no Assent process runs here"):
+    with pytest.raises(StateError, check=lambda error: error.code == "not-running"):
         control_call(path, {})
     with serving(path, echo):
         assert control_call(path, {}) == {"got": {}}
@@ -270,7 +270,7 @@ def test_a_file_in_its_place_is_kept(path: Path) -> None:
 
 
 def test_nobody_there(path: Path) -> None:
-    with pytest.raises(StateError, match="start it first"):
+    with pytest.raises(StateError, check=lambda error: error.code == "not-running"):
         control_call(path, {})
     with pytest.raises(StateError, match="cannot listen"):
         ControlServer(path.parent / "missing" / "control.sock", echo)
@@ -280,7 +280,7 @@ def test_another_user_is_not_heard(path: Path, monkeypatch: pytest.MonkeyPatch) 
     with serving(path, echo):
         monkeypatch.setattr(module, "uid_of", lambda _: os.geteuid() + 1)
         monkeypatch.setattr("cluster.process.unix_sockets.uid_of", module.uid_of)
-        with pytest.raises(PeerError, match="another user"):
+        with pytest.raises(PeerError, check=lambda error: error.code == "foreign-socket"):
             control_call(path, {})
     with pytest.raises(ConfigError, match="which user"):
         ControlServer(path, echo)

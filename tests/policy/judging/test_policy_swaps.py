@@ -21,7 +21,7 @@ from profiles.harness import (
 from profiles.shipped import NAMES, shipped
 from worlds.values import replace
 
-from assent.cli.policy.allow import _payee
+from assent._device.allow_payee import parse_payee
 from cluster.judge.profiles import Texts
 from cluster.settings.files import profile_of_texts
 from policy.budget.clock import ClockReading
@@ -70,7 +70,7 @@ def test_a_list_that_is_called_invoices_means_what_it_did():
 
 def test_a_node_is_allowed_as_an_address_is():
     old = Texts(SWAPS.replace("FRIEND", "own").replace("anyone", "friends"))
-    new = read(_payee(NAME, "regtest", "", "shop").added_to(old)["friends"].text)
+    new = read(parse_payee(NAME, "regtest", "", "shop").added_to(old)["friends"].text)
     assert judge(new, GOOD).booking
     assert any("custodian" in one.text for one in lint(new))
     assert any("swaps are not enabled" in one.text for one in lint(read(ANYONE, to="invoices")))

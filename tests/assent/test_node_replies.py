@@ -1,4 +1,4 @@
-"""What a command makes of an answer that a process of another release gave."""
+"""A typed call accepts the replies of older and newer releases."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from assent.cli.asking import ask
 from assent.cli.commands import run
+from assent.node import Coordinator
 from cluster.admin.replies import Complaint, CoordinatorStatus
 from cluster.errors import PeerError
 from cluster.process.control_socket import ControlServer, Reply
@@ -29,7 +29,7 @@ def answered(datadir: DataDir, reply: Reply) -> CoordinatorStatus:
     thread = threading.Thread(target=serve)
     thread.start()
     try:
-        return ask(datadir, {"do": "status"}, CoordinatorStatus)
+        return Coordinator(datadir).status()
     finally:
         done.set()
         thread.join()
@@ -56,5 +56,5 @@ def test_new_fields_are_passed_over_and_later_ones_may_be_missing(tmp_path: Path
     plain = {name: getattr(STATUS, name) for name in STATUS.__struct_fields__}
     assert answered(datadir, {**plain, "tomorrow": [1]}) == STATUS
     assert answered(datadir, {name: value for name, value in plain.items() if name != "traffic"}) == STATUS
-    with pytest.raises(PeerError, match=r"makes no sense: .*`records`"):
+    with pytest.raises(PeerError, match="`records`", check=lambda error: error.code == "malformed-reply"):
         answered(datadir, {name: value for name, value in plain.items() if name != "records"})

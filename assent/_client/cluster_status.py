@@ -1,0 +1,119 @@
+"""Ask the coordinators for the state of the cluster, as a client sees it."""
+
+from __future__ import annotations
+
+import os
+
+from msgspec import Struct
+
+from assent._client.session import ClientSession
+from cluster.admin.facts import is_drill_due
+from cluster.devices.client_views import NodeView
+from cluster.errors import PeerError
+from cluster.peers.heartbeats import HIDDEN_AFTER_MS
+from cluster.process.device_connection import now
+from cluster.requests.approvals import CLOCK_SKEW_MS
+
+__all__ = ["ClientWallet", "ClusterStatus", "CoordinatorLink", "NodeHeard", "cluster_status", "node_heard"]
+
+NODES_TIMEOUT_S = 10.0
+WALLETS_TIMEOUT_S = 2.0
+
+
+class NodeHeard(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A node as a client sees it. The fields that default to None come from the node's signed heartbeat."""
+
+    name: str
+    reach: str
+    clock_off_ms: int | None = None
+    heartbeat_s: int | None
+    hidden: bool
+    records: int | None = None
+    policies: dict[str, str] | None = None
+    frozen: list[str] | None = None
+
+
+class CoordinatorLink(Struct, frozen=True):
+    """A coordinator, and the state of the client's connection to it."""
+
+    name: str
+    endpoint: str
+    link: str
+
+
+class ClientWallet(Struct, frozen=True):
+    """A wallet that the client has imported, and the time of its last successful drill."""
+
+    name: str
+    stage: str
+    drill_passed_ms: int | None
+    drill_due: bool
+
+
+class ClusterStatus(Struct, frozen=True):
+    """The cluster as a client sees it. `wallets_to_take` counts the wallets that the client has not imported."""
+
+    role: str
+    name: str
+    network: str
+    coordinator: str
+    coordinators: list[CoordinatorLink]
+    nodes: list[NodeHeard]
+    wallets: list[ClientWallet]
+    wallets_to_take: int
+    clock_off_ms: int
+
+
+def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
+    """Return the cluster's status, and a warning if this machine's clock is wrong (else "").
+
+    Raises:
+        PeerError: no coordinator replies.
+    """
+    with client.line() as connection:
+        view = connection.client.cluster
+        if not connection.wait(lambda: bool(view.nodes), NODES_TIMEOUT_S):
+            raise PeerError(connection.silence, code="coordinator-unreachable")
+        search, step = connection.client.look_for_wallets(now(), os.urandom(32))
+        connection.send(step)
+        connection.wait(lambda: search.answered, WALLETS_TIMEOUT_S)
+        roster, clocks = client.party.need_roster(), connection.client.clocks_apart(now())
+        wall_ms = now().wall_ms
+        status = ClusterStatus(
+            role="client",
+            name=client.party.config.name,
+            network=roster.network,
+            coordinator=connection.where,
+            coordinators=[
+                CoordinatorLink(link.name, link.endpoint, link.state) for link in connection.coordinators()
+            ],
+            nodes=[
+                node_heard(roster.name_of(identity), node, wall_ms - clocks.own_ms)
+                for identity, node in view.nodes.items()
+                if roster.node(identity) is not None
+            ],
+            wallets=[
+                ClientWallet(name, wallet.stage, wallet.drilled_ms, is_drill_due(wallet.drilled_ms, wall_ms))
+                for name, wallet in client.book.wallets.items()
+            ],
+            wallets_to_take=len(search.listed - client.book.by_id.keys()),
+            clock_off_ms=clocks.own_ms,
+        )
+    return status, str(clocks) if clocks.own_ms else ""
+
+
+def node_heard(name: str, view: NodeView, wall_ms: int) -> NodeHeard:
+    """Summarize a node's last heartbeat. An old one means that the node is off or that newer ones are withheld."""
+    if view.beat is None:
+        return NodeHeard(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
+    age_ms = wall_ms - view.beat.clock_ms
+    return NodeHeard(
+        name=name,
+        reach=view.reach,
+        clock_off_ms=view.clock_off_ms(wall_ms),
+        heartbeat_s=max(0, age_ms // 1000),
+        hidden=age_ms > HIDDEN_AFTER_MS + CLOCK_SKEW_MS,
+        records=view.beat.chain_height,
+        policies={wallet.wallet_id.hex(): wallet.policy_digest.hex() for wallet in view.beat.wallets},
+        frozen=[wallet.wallet_id.hex() for wallet in view.beat.wallets if wallet.frozen],
+    )

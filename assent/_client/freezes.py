@@ -1,0 +1,107 @@
+"""Freeze a wallet at every node, as a node's owner or as an approver."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._client.approver import LOOK_S
+from assent.node import Node
+from cluster.admin.facts import no_wallet, several_wallets
+from cluster.admin.replies import FreezeSaid, Receipt
+from cluster.errors import PeerError, Waiting
+from cluster.process.device_connection import PersonConnection, now
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+
+__all__ = ["ApproverFreeze", "freeze_as_approver", "freeze_everywhere"]
+
+RECEIPTS_S = 15.0
+"""Seconds to wait for the nodes to confirm a freeze."""
+
+_POLL_S = 0.2
+
+
+class ApproverFreeze(Struct, frozen=True):
+    """The result of an approver's freeze.
+
+    `stopped` is True if the nodes that are not frozen are fewer than the `threshold`. In that case, `liars` is the
+    number of confirming nodes that would have to be dishonest for a spend to be signed anyway.
+    """
+
+    wallet: str
+    threshold: int
+    taken: dict[str, Receipt]
+    not_heard_of: list[str]
+    stopped: bool
+    liars: int
+
+    def check(self) -> None:
+        """Raise Waiting if enough unfrozen nodes remain to sign."""
+        if not self.stopped:
+            unfrozen = [
+                *self.not_heard_of,
+                *(name for name, receipt in self.taken.items() if not receipt.left_ms),
+            ]
+            raise Waiting(
+                f"too few nodes froze the wallet: {self.threshold} of the others could still sign; run this command "
+                f"again, and ask the owners of {', '.join(unfrozen) or 'the nodes'} to run `assent freeze`",
+                code="freeze-incomplete",
+            )
+
+
+def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeSaid:
+    """Freeze a wallet at a running node, ask its peers to do the same, and wait briefly for their receipts.
+
+    The node keeps asking the peers that have not replied when this returns.
+    """
+    reply = node.freeze(wallet, everywhere_ms=duration_ms)
+    deadline = time.monotonic() + RECEIPTS_S
+    while True:
+        [spread] = [known.frozen_everywhere for known in node.wallets() if known.name == reply.wallet]
+        assert spread is not None  # set by the freeze above
+        if not spread.not_heard_of or time.monotonic() >= deadline:
+            return replace(reply, frozen_everywhere=spread)
+        time.sleep(_POLL_S)
+
+
+def freeze_as_approver(
+    connection: PersonConnection, roster: Roster, name: str, duration_ms: int
+) -> ApproverFreeze:
+    """Send a signed freeze to every node of a wallet, and wait briefly for their receipts."""
+    wallet = _find_wallet(connection, name)
+    view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
+    connection.send(step)
+    connection.wait(lambda: view.answered, RECEIPTS_S)
+    taken = {
+        roster.name_of(node): Receipt(receipt.code, receipt.left_ms)
+        for node, receipt in view.receipts.items()
+    }
+    members = [roster.name_of(member.identity) for member in wallet.charter.members]
+    silent = [member for member in members if member not in taken]
+    return ApproverFreeze(wallet.charter.name, wallet.charter.t, taken, silent, view.stops_it, view.liars)
+
+
+def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
+    """Return the wallet called `name`, or the only one, from those that this device has verified."""
+    person = connection.person
+
+    def matches() -> list[Wallet]:
+        return [wallet for wallet in person.wallets.values() if name in {"", wallet.charter.name}]
+
+    for _ in connection.rounds():
+        if name and matches():
+            break  # a freeze is urgent, and a wallet that is already known cannot change
+        connection.send(person.look(set(), now(), os.urandom(32)))
+        connection.wait(lambda: person.has_looked, LOOK_S)
+    wallets = matches()
+    if not person.wallets and not person.has_listed:
+        raise PeerError(connection.silence, code="coordinator-unreachable")
+    if not wallets:
+        raise no_wallet(name)
+    if len(wallets) > 1:
+        raise several_wallets(sorted(wallet.charter.name for wallet in wallets))
+    return wallets[0]

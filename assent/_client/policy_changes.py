@@ -1,0 +1,148 @@
+"""List the nodes' announced policy changes on an approver's device, and consent to or cancel one.
+
+The differences are computed on this device, from the old and the new profile that the announcing node signed.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._client.approver import LOOK_S, ListIncomplete, find_shown
+from assent._client.shown_ids import store_shown
+from assent.events import Progress
+from cluster.admin.pending import ChangeShown
+from cluster.admin.policies import change_facts
+from cluster.devices.person_changes import ChangeView
+from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from cluster.messages.states import ChangeState
+from cluster.process.device_connection import PersonConnection, now
+from cluster.records.log import NO_WALLET
+from cluster.roster.roster import Roster
+
+__all__ = [
+    "AnnouncedChanges",
+    "UnreadableChange",
+    "check_change_reply",
+    "describe_change",
+    "find_change",
+    "list_changes",
+    "reply_to_change",
+]
+
+RECEIPT_S = 15.0
+"""Seconds to wait for the announcing node to confirm a consent or a cancellation."""
+
+
+class UnreadableChange(Struct, frozen=True):
+    """A listed change that could not be parsed or verified, with an error code."""
+
+    id: str
+    code: str
+
+
+class AnnouncedChanges(Struct, frozen=True):
+    """The policy changes that the coordinators list."""
+
+    changes: list[ChangeShown]
+    unread: list[UnreadableChange]
+
+
+def list_changes(connection: PersonConnection, roster: Roster, progress: Progress) -> AnnouncedChanges:
+    """Fetch the announced changes from every coordinator. Raise PeerError if no coordinator replies."""
+    listing, views, faults = connection.person.changes, dict[bytes, ChangeView](), dict[bytes, str]()
+    for _ in connection.rounds():
+        _fetch(connection, None, progress)
+        views |= listing.views
+        faults |= listing.unread
+    _require_list(connection)
+    store_shown(connection.datadir, views)
+    return AnnouncedChanges(
+        [describe_change(view, connection, roster) for view in views.values()],
+        [
+            UnreadableChange(change_id.hex(), code)
+            for change_id, code in faults.items()
+            if change_id not in views
+        ],
+    )
+
+
+def find_change(connection: PersonConnection, prefix: str, progress: Progress) -> ChangeView:
+    """Fetch the change whose id starts with the hex `prefix`, from the first coordinator that sends it.
+
+    Raises:
+        UsageError: the prefix matches no change, or several.
+        Refused: the change cannot be parsed or verified.
+        PeerError: no coordinator replies.
+    """
+    listing = connection.person.changes
+
+    def fetch(ids: set[bytes]) -> Iterable[bytes]:
+        _fetch(connection, ids, progress)
+        return [entry.change_id for entry in listing.listed or ()]
+
+    view, codes = find_shown(connection, prefix, fetch, listing)
+    if view is not None:
+        return view
+    _require_list(connection)
+    if not codes:
+        raise UsageError(
+            f"no change {prefix} is announced; `assent policy changes` lists the ids", code="unknown-id"
+        )
+    if len(codes) > 1:
+        raise UsageError(f"several ids start with {prefix}; give more digits", code="ambiguous-id")
+    raise Refused(f"cannot read the change ({codes[0]}), so no reply was sent", code="change-unreadable")
+
+
+def describe_change(view: ChangeView, connection: PersonConnection, roster: Roster) -> ChangeShown:
+    """Return a change in the form that a node uses for the changes of its peers."""
+    terms = view.terms
+    wallet = connection.person.wallets.get(terms.wallet_id)
+    name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
+    scope = None if terms.wallet_id == NO_WALLET else name
+    return replace(
+        change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state),
+        lines=list(view.lines(roster.name_of(terms.node))),
+        announced_until_ms=view.until_ms,
+        heard=view.heard,
+        can=connection.person.changes.rights(view),
+    )
+
+
+def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:
+    """Sign and send a consent or a cancellation, and wait until `view` has the announcing node's receipt."""
+    try:
+        step = connection.person.says_of_change(view.terms.id, consent, now(), os.urandom(32))
+    except ValueError as error:
+        raise StateError(str(error), code="reply-not-allowed") from None
+    connection.send(step)
+    connection.wait(lambda: view.heard, RECEIPT_S)
+
+
+def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> None:
+    """Raise Waiting if the node has not confirmed the reply, and StateError if the change had already ended."""
+    if not view.heard:
+        raise Waiting(
+            f"{roster.name_of(view.terms.node)} has not confirmed your reply; the coordinator forwards it once that "
+            "node is online (`assent run` there); run this command again to check",
+            code="reply-undelivered",
+        )
+    if view.ended and view.ended != (ChangeState.IN_FORCE if consent else ChangeState.CANCELLED):
+        raise StateError(f"too late: the change is already {view.ended}", code="reply-too-late")
+
+
+def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
+    """Ask the current coordinator for its list, the changes with these ids (None: all), and the wallets they name."""
+    person = connection.person
+    connection.send(person.look(set(), now(), os.urandom(32)))
+    connection.send(person.look_at_changes(ids, now(), os.urandom(32)))
+    if not connection.wait(lambda: person.changes.has_looked and person.has_looked, LOOK_S):
+        progress(ListIncomplete(person.trouble))
+
+
+def _require_list(connection: PersonConnection) -> None:
+    if not connection.person.changes.has_listed:
+        raise PeerError(connection.silence, code="coordinator-unreachable")

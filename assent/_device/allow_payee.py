@@ -1,0 +1,252 @@
+"""Add a payee to a running node's policy, and consent to the other nodes' changes that only add the same payee."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from msgspec import Struct
+
+from assent._device.policies import PolicyCompared, policy_for
+from assent.events import Event, Level, Progress
+from assent.node import Node, Signer
+from cluster.admin.facts import no_policy
+from cluster.admin.pending import ChangeShown
+from cluster.admin.replies import ChangeTexts
+from cluster.errors import UsageError, one_line
+from cluster.judge.profiles import Texts
+from cluster.settings.files import READERS, profile_of_texts
+from cluster.settings.payees import has_payee, payee_lists, with_payee
+from policy.comparing.diff import Direction, compare
+from taproot import Network, address_in
+
+__all__ = [
+    "AllowPlan",
+    "AwaitingConsents",
+    "Consented",
+    "Payee",
+    "PayeeAllowed",
+    "ReplacesPendingChange",
+    "allow_payee",
+    "parse_payee",
+    "plan_allow",
+]
+
+POLL_S = 2.0
+
+LINGER_S = 6.0
+"""Seconds to keep watching after the last missing consent arrived, since a peer's change may still need ours."""
+
+DESCRIPTOR_ADDRESSES = 100
+"""The number of addresses of a payee's descriptor that are allowed."""
+
+
+class ReplacesPendingChange(Event, frozen=True):
+    """The new change includes and replaces one that was already pending, which restarts its cooldown."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return the warning."""
+        return "another change is pending here; a combined change replaces it, and the wait starts again"
+
+
+class Consented(Event, frozen=True):
+    """This owner consented to another node's change that adds the same payee."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+    node: str
+
+    def describe(self) -> str:
+        """Return the name of the node whose change got the consent."""
+        return f"consented: {self.node} is adding the same payee"
+
+
+class AwaitingConsents(Event, frozen=True):
+    """This node's change still needs the consent of others."""
+
+    missing: tuple[str, ...]
+    payee: str
+
+    def describe(self) -> str:
+        """Return who must consent, and the command that they run."""
+        return f"waiting for {', '.join(self.missing)}; they run: assent policy allow {self.payee}"
+
+
+@dataclass(frozen=True, slots=True)
+class Payee:
+    """A payee to allow.
+
+    Attributes:
+        typed: the address, Lightning node or descriptor as the user gave it.
+        text: the same in a profile's syntax.
+        list_name: the payee list to extend; empty if the profile has only one candidate.
+        note: a name, written as a comment in the profile.
+    """
+
+    typed: str
+    text: str
+    list_name: str
+    note: str
+    scripts: frozenset[bytes]
+
+    def added_to(self, texts: Texts) -> dict[str, Texts]:
+        """Return the profile with the payee added, for each list where adding it loosens the policy."""
+        old, by_list = profile_of_texts(texts.text, texts.base), dict[str, Texts]()
+        for is_base, text in enumerate((texts.text, texts.base)):
+            for name in payee_lists(text) if text else ():
+                if self.list_name not in {"", name}:
+                    continue
+                new = with_payee(text, name, self.text, self.note)
+                changed = Texts(texts.text, new) if is_base else Texts(new, texts.base)
+                direction = compare(old, profile_of_texts(changed.text, changed.base)).direction
+                if direction in {Direction.LOOSER, Direction.BOTH}:
+                    by_list[name] = changed
+        return by_list
+
+    def is_listed_in(self, texts: Texts) -> bool:
+        """Return True if the profile's lists already contain all of the payee's scripts."""
+        return self.scripts <= profile_of_texts(texts.text, texts.base).listed_scripts
+
+    def is_only_addition(self, change: ChangeTexts) -> bool:
+        """Return True if a change adds this payee to the list of the same name and changes nothing else."""
+        candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
+        return any(
+            profile_of_texts(texts.text, texts.base).digest.hex() == change.digest for texts in candidates
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class AllowPlan:
+    """A payee with its list chosen, and the profile to propose. `texts` is None if the payee is already listed."""
+
+    payee: Payee
+    wallet: str
+    texts: Texts | None
+
+
+class PayeeAllowed(Struct, frozen=True):
+    """The result of `allow_payee`: the `change` that is still pending, if any, and the nodes that got our consent."""
+
+    payee: str
+    in_force: bool
+    change: ChangeShown | None
+    agreed: list[str]
+
+
+def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
+    """Parse an address, a `node:KEY` or a descriptor. Raise UsageError if it is not valid on this network."""
+    try:
+        if "(" in typed:
+            scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
+            text = f'{{descriptor: "{typed}", first: 0, last: {DESCRIPTOR_ADDRESSES - 1}}}'
+        else:
+            scripts, text = (READERS.address(typed, Network(network)),), address_in(typed)
+    except ValueError as error:
+        raise UsageError(
+            f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"
+        ) from None
+    return Payee(typed, text, list_name, one_line(note)[:60], frozenset(scripts))
+
+
+def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:
+    """Choose the payee's list and build the new profile, from the pending change if there is one. Change nothing.
+
+    Raises:
+        StateError: the node has no policy.
+        UsageError: the policy has no suitable payee list, or several and none is named.
+    """
+    policy = policy_for(wallet, node.policies())
+    if policy is None:
+        raise no_policy()
+    texts, pending = Texts(policy.text, policy.base or ""), _own_changes(node.changes(), wallet)
+    if pending:
+        proposed = node.change_texts(pending[0].id)
+        texts = Texts(proposed.text, proposed.base)
+    list_name, new_texts = _choose_list(payee, texts)
+    if pending and new_texts is not None:
+        progress(ReplacesPendingChange())
+    return AllowPlan(replace(payee, list_name=list_name), wallet, new_texts)
+
+
+def allow_payee(
+    node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
+) -> PayeeAllowed:
+    """Propose the planned profile, then exchange consents with the other nodes for at most `timeout_s`."""
+    if plan.texts is not None:
+        result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
+        progress(PolicyCompared(result.direction, result.changes))
+    consented = _exchange_consents(node, plan, signer, timeout_s, progress)
+    pending = _own_changes(node.changes(), plan.wallet)
+    return PayeeAllowed(plan.payee.typed, not pending, pending[0] if pending else None, consented)
+
+
+def _choose_list(payee: Payee, texts: Texts) -> tuple[str, Texts | None]:
+    lists = {name: text for text in (texts.text, texts.base) if text for name in payee_lists(text)}
+    if not lists:
+        raise UsageError(
+            "this node's policy has no payee list to add to; run this command on the other nodes, "
+            "or set a policy that has a list with `assent policy set FILE`",
+            code="no-payee-list",
+        )
+    if payee.list_name not in {"", *lists}:
+        raise UsageError(
+            f"--list: the policy has no list {payee.list_name}; its lists are {', '.join(lists)}",
+            code="unknown-payee-list",
+        )
+    is_listed, options = payee.is_listed_in(texts), payee.added_to(texts)
+    names = (
+        [name for name, text in lists.items() if has_payee(text, name, payee.text)]
+        if is_listed
+        else [*options]
+    )
+    if len(names) != 1 and not payee.list_name:
+        raise UsageError(
+            f"choose the payee list with --list; candidates: {', '.join(names) or 'none'}",
+            code="ambiguous-payee-list",
+        )
+    name = payee.list_name or names[0]
+    if not is_listed and name not in options:
+        raise UsageError(
+            f"--list: adding a payee to {name} would not allow any new payment; choose another list",
+            code="payee-list-allows-nothing",
+        )
+    return name, None if is_listed else options[name]
+
+
+def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShown]:
+    return [change for change in changes if change.own and change.wallet == (wallet or None)]
+
+
+def _exchange_consents(
+    node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
+) -> list[str]:
+    """Consent to matching changes until our own change has all of its consents. Return the nodes that got ours."""
+    examined: set[str] = set()
+    consented: list[str] = []
+    started = last_missing = time.monotonic()
+    reported = False
+    while time.monotonic() - started < timeout_s:
+        changes = node.changes()
+        for change in changes:
+            if change.own or change.id in examined or "consent" not in (change.can or ()):
+                continue
+            examined.add(change.id)
+            if plan.payee.is_only_addition(node.change_texts(change.id)):
+                node.consent(change.id, signer)
+                consented.append(one_line(change.node))
+                progress(Consented(consented[-1]))
+        missing = [
+            name for change in _own_changes(changes, plan.wallet) for name in change.missing_consents or ()
+        ]
+        if missing:
+            last_missing = time.monotonic()
+            if not reported:
+                progress(AwaitingConsents(tuple(missing), plan.payee.typed))
+            reported = True
+        elif time.monotonic() - last_missing > LINGER_S:
+            break
+        time.sleep(POLL_S)
+    return consented

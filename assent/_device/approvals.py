@@ -1,0 +1,82 @@
+"""The owner's decisions on requests, proposed wallets and policy changes at a running node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from assent.node import Node, Signer
+from cluster.admin.pending import AnswerTaken, CopyAwaited, Matter, RequestShown, WalletProposed
+from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
+from cluster.messages.states import Stage
+from cluster.peers.heads import UNPROVEN
+from cluster.roster.roster import match_words
+from policy.judging.tags import ASK_NUMBER
+
+__all__ = ["approve_matter", "check_approval", "not_yet_approved", "only_match", "with_fingerprint"]
+
+T = TypeVar("T")
+
+_ADVICE = {
+    ASK_NUMBER: "approve again with --number and the number that the requesting device shows",
+    UNPROVEN: "the node continues once enough peers have replied; `assent status` names them and the alternatives",
+}
+"""What the owner can do about each policy tag that an approval alone does not clear."""
+
+
+def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
+    """Return the single item found for an id prefix. Raise UsageError if there is none, or several."""
+    if not matches:
+        raise UsageError(f"this node knows no id {prefix}; `{list_command}` lists the ids", code="unknown-id")
+    if len(matches) > 1:
+        raise UsageError(f"several ids start with {prefix}; give more digits", code="ambiguous-id")
+    return matches[0]
+
+
+def with_fingerprint(matter: Matter) -> Matter:
+    """Add a proposed wallet's fingerprint, computed from the exact bytes of its charter."""
+    if isinstance(matter, WalletProposed):
+        return replace(matter, words=list(match_words("charter", bytes.fromhex(matter.charter))))
+    return replace(matter, charter=None) if isinstance(matter, CopyAwaited) else matter
+
+
+def approve_matter(
+    node: Node,
+    matter: Matter,
+    number: str,
+    *,
+    get_token: Callable[[], bytes],
+    get_signer: Callable[[], Signer],
+) -> AnswerTaken:
+    """Approve with an unlocked terminal's token if the policy accepts one, and otherwise with the owner's signer.
+
+    `get_token` returns empty bytes if there is no token. `get_signer` is called only if the signer is needed.
+    """
+    if isinstance(matter, RequestShown) and matter.unlocked and (token := get_token()):
+        try:
+            return node.approve_unlocked(matter.id, token, number=number)
+        except AuthenticationError:
+            pass  # the token has expired
+    return node.approve(matter.id, get_signer(), number=number)
+
+
+def check_approval(reply: AnswerTaken) -> None:
+    """Raise StateError if an approval came too late, and Waiting or Refused if the policy needs more than that."""
+    matter = reply.about
+    if matter.state in {Stage.FAILED, Stage.DECLINED}:
+        raise StateError(
+            "this wallet proposal has already ended; propose the wallet again", code="proposal-ended"
+        )
+    if isinstance(matter, RequestShown) and matter.decision != "approve":
+        raise not_yet_approved(matter.decision, matter.codes)
+
+
+def not_yet_approved(decision: str, tags: Sequence[str]) -> Refused | Waiting:
+    """Return the error for an approval that was stored but did not change the verdict to `approve`."""
+    advice = (
+        "".join(f"; {_ADVICE[tag]}" for tag in tags if tag in _ADVICE) or "; `assent explain ID` shows why"
+    )
+    text = f"your approval is stored, but this node's verdict is still {decision} ({', '.join(tags)}){advice}"
+    return (Refused if decision == "refuse" else Waiting)(text, code="approval-not-enough")

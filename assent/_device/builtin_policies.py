@@ -1,0 +1,75 @@
+"""Fill in a built-in policy with the user's network and addresses."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import ClassVar
+
+from assent.events import Event, Level, Progress
+from policy.profile.wording import shown
+
+__all__ = ["NoSuchList", "fill_in"]
+
+_ASK_WITH_NUMBER = "{ask: {match: true}}"
+_RESCUE_RULES = {
+    "solo": _ASK_WITH_NUMBER,
+    "couple": _ASK_WITH_NUMBER,
+    "drawer": _ASK_WITH_NUMBER,
+    "company": "{ask: {owner: true, people: {treasurer: 2}, within: 24h}}",
+}
+"""The rescue rule to add to each policy of `assent start`, which has none. It is as strict as the largest payment."""
+
+
+class NoSuchList(Event, frozen=True):
+    """Addresses were given for a payee list that the built-in policy does not have."""
+
+    level: ClassVar[Level] = Level.WARNING
+    policy: str
+    list_name: str
+
+    def describe(self) -> str:
+        """Return the warning."""
+        return f"{self.policy} has no list {shown(self.list_name, 40)}, so its addresses are left out"
+
+
+def fill_in(
+    name: str,
+    template: str,
+    network: str,
+    *,
+    friends: Sequence[str],
+    rescue: str,
+    other_lists: Mapping[str, Sequence[str]],
+    progress: Progress,
+) -> str:
+    """Return the built-in policy `name`, whose text is `template`, with these addresses, unvalidated."""
+    text = re.sub(r"^network: \w+", f"network: {network}", template, count=1, flags=re.MULTILINE)
+    if name in _RESCUE_RULES:
+        text = _with_rescue(text, rescue, _RESCUE_RULES[name])
+        lists = {"suppliers" if name == "company" else "friends": [*friends]}
+    else:
+        rescue_list = [rescue] if rescue else []
+        lists = {"friends": [*(friends or rescue_list)], "rescue": rescue_list}
+    for list_name, addresses in other_lists.items():
+        lists.setdefault(list_name, []).extend(addresses)
+    for list_name, addresses in lists.items():
+        if addresses and not _list_pattern(list_name).search(text):
+            progress(NoSuchList(name, list_name))
+        text = _with_addresses(text, list_name, addresses)
+    return text
+
+
+def _with_addresses(text: str, list_name: str, addresses: Sequence[str]) -> str:
+    """Replace the entries of a payee list, unless the list is absent or `addresses` is empty."""
+    items = "".join(f"    - {address}\n" for address in addresses)
+    return _list_pattern(list_name).sub(lambda match: match[1] + items, text, count=1) if items else text
+
+
+def _list_pattern(name: str) -> re.Pattern[str]:
+    return re.compile(rf"^(  {re.escape(name)}:.*\n)(?:    - .*\n)+", re.MULTILINE)
+
+
+def _with_rescue(text: str, address: str, then: str) -> str:
+    rescue = f"rescue:\n  to: {address}\n  fee: 200_000sat\n  then: {then}\n"
+    return text.replace("\nchange:", f"\n{rescue}\nchange:", 1) if address else text

@@ -1,0 +1,146 @@
+"""Make, list and revoke a node's grants: over the control socket if it runs, and in its record log if it does not."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+from assent._device.approvals import only_match
+from assent._device.profile_files import wall_ms
+from assent.node import Node
+from cluster.admin.facts import grant_facts
+from cluster.admin.replies import GrantShown
+from cluster.errors import ConfigError, StateError
+from cluster.judge.grants import GrantBody, Grants, Kept, sign_grant
+from cluster.keys.seed import Seed
+from cluster.messages.codec import decode
+from cluster.process.config import read_config
+from cluster.process.party import Party, opened
+from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord, read
+from cluster.storage.datadir import DataDir
+from cluster.wallets.charter import Charter
+
+__all__ = ["draft_grant", "list_grants", "make_grant", "revoke_grant", "wallet_for_grant"]
+
+
+def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
+    """Return the id of the node's wallet called `name`, or of its only wallet. Raise ConfigError otherwise."""
+    role = read_config(datadir).role
+    if role != "node":
+        raise ConfigError(
+            f"{datadir.path}: this is a {role}'s data directory; make grants on a node", code="wrong-role"
+        )
+    wallets = _wallet_ids(datadir)
+    if name in wallets:
+        return wallets[name]
+    if name or len(wallets) != 1:
+        raise ConfigError(
+            f"--wallet must name one of this node's wallets: {', '.join(sorted(wallets)) or 'none'}",
+            code="unknown-wallet" if name or not wallets else "ambiguous-wallet",
+        )
+    return next(iter(wallets.values()))
+
+
+def draft_grant(
+    wallet_id: bytes, script: bytes, *, sum_sats: int, until_ms: int, payments: int, must_sign: str = ""
+) -> GrantBody:
+    """Return an unsigned grant with the current time and a fresh nonce."""
+    return GrantBody(
+        wallet_id=wallet_id,
+        script=script,
+        sum_sats=sum_sats,
+        until_ms=until_ms,
+        payments=payments,
+        must_sign=must_sign,
+        made_at_ms=wall_ms(),
+        nonce=os.urandom(32),
+    )
+
+
+def make_grant(datadir: DataDir, body: GrantBody, unlock: Callable[[DataDir], Seed]) -> GrantShown:
+    """Sign a grant with the node's identity key and store it. Raise StateError if the node does not accept it."""
+    node = Node(datadir)
+    if not node.is_running():
+        return _store_at_stopped_node(datadir, body, unlock)
+    seed = unlock(datadir)
+    identity = seed.keys(datadir.network).identity()
+    seed.wipe()
+    return node.give_grant(*sign_grant(body, identity.sign), identity.sign)
+
+
+def list_grants(datadir: DataDir) -> list[GrantShown]:
+    """Return the grants that have not been revoked. Only a running node reports how much is left of each."""
+    node = Node(datadir)
+    if node.is_running():
+        return node.grants()
+    with opened(datadir, "node") as party:
+        charters = _charters(party)
+        return [_summary(stored, charters, datadir) for stored in _stored_grants(party).all]
+
+
+def revoke_grant(datadir: DataDir, prefix: str) -> str:
+    """Revoke the grant whose id starts with `prefix`, and return its id. Raise UsageError unless one grant matches."""
+    matches = [grant.id for grant in list_grants(datadir) if grant.id.startswith(prefix)]
+    grant_id, node = only_match(matches, prefix, "assent grant list"), Node(datadir)
+    if node.is_running():
+        return node.revoke_grant(grant_id).id
+    with opened(datadir, "node") as party:
+        stored = _stored_grants(party).find(bytes.fromhex(grant_id))
+        party.append_records(GrantRevoked(wall_ms(), stored.grant.id), wallet_id=stored.wallet_id)
+    return grant_id
+
+
+def _wallet_ids(datadir: DataDir) -> dict[str, bytes]:
+    node = Node(datadir)
+    if node.is_running():
+        return {wallet.name: bytes.fromhex(wallet.wallet_id) for wallet in node.wallets()}
+    with opened(datadir, "node") as party:
+        return {charter.name: charter.wallet_id for charter in _charters(party).values()}
+
+
+def _store_at_stopped_node(
+    datadir: DataDir, body: GrantBody, unlock: Callable[[DataDir], Seed]
+) -> GrantShown:
+    with opened(datadir, "node") as party:
+        charters, roster = _charters(party), party.need_roster()
+
+        def roles(wallet_id: bytes) -> tuple[str, ...]:
+            members = charters[wallet_id].members if wallet_id in charters else ()
+            nodes = [roster.node(member.identity) for member in members]
+            return tuple(node.role for node in nodes if node is not None)
+
+        encoded, signature = sign_grant(body, party.keys(unlock(datadir)).identity().sign)
+        now_ms = wall_ms()
+        try:
+            stored = _stored_grants(party).check_new(encoded, signature, roles, now_ms)
+        except ValueError as error:
+            raise StateError(str(error), code="command-not-applicable") from None
+        party.append_records(GrantRecord(now_ms, encoded, signature), wallet_id=stored.wallet_id)
+        return _summary(stored, charters, datadir)
+
+
+def _stored_grants(party: Party) -> Grants:
+    grants = Grants(party.part.identity)
+    try:
+        for record in party.standing:
+            if record.kind in {"grant", "grant-revoked"}:
+                grants.apply(read(record), record.wallet_id)
+    except ValueError as error:
+        raise StateError(
+            f"{party.datadir.database}: invalid record ({error})", code="invalid-record"
+        ) from None
+    return grants
+
+
+def _charters(party: Party) -> dict[bytes, Charter]:
+    charters = {}
+    for record in party.standing:
+        if record.kind == "wallet":
+            entry = read(record)
+            assert isinstance(entry, WalletRecord)
+            charters[record.wallet_id] = decode(entry.charter, Charter)
+    return charters
+
+
+def _summary(stored: Kept, charters: dict[bytes, Charter], datadir: DataDir) -> GrantShown:
+    return grant_facts(stored.grant, charters[stored.wallet_id].name, datadir.network, wall_ms())

@@ -1,0 +1,259 @@
+"""Read, set, compare and simulate a node's policy, whether the node is running or stopped.
+
+An empty wallet name selects the default policy, which covers the wallets without their own.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import ClassVar
+
+from assent._device.profile_files import profiles_of, wall_ms
+from assent.events import Event, Level, Progress
+from assent.node import Node
+from cluster.admin.facts import no_policy, no_wallet
+from cluster.admin.pending import ChangeShown, Difference, PolicySet
+from cluster.admin.replies import PolicyShown
+from cluster.admin.reports import Simulated
+from cluster.errors import StateError, Waiting, one_line
+from cluster.judge.profiles import Profiles, Texts, Weighing, texts_of
+from cluster.keys.seed import Seed
+from cluster.messages.codec import decode
+from cluster.process.party import Party, opened, policies_in_force
+from cluster.records.journal import WalletRecord, read
+from cluster.records.log import NO_WALLET
+from cluster.storage.archive import Archive
+from cluster.storage.datadir import DataDir
+from cluster.wallets.charter import Charter
+
+__all__ = [
+    "PolicyCompared",
+    "StoredPolicyInvalid",
+    "active_policy",
+    "active_texts",
+    "change_waits",
+    "compare_with_active",
+    "difference_lines",
+    "policy_for",
+    "set_policy",
+    "simulate",
+]
+
+Unlock = Callable[[DataDir], Seed]
+
+
+class PolicyCompared(Event, frozen=True):
+    """A proposed profile was compared with the active policy."""
+
+    direction: str
+    changes: Sequence[Difference]
+
+    def describe(self) -> str:
+        """Return the overall direction, then one line for each difference."""
+        return "\n".join(difference_lines(self.direction, self.changes))
+
+
+class StoredPolicyInvalid(Event, frozen=True):
+    """The stored policy no longer loads, so a new profile is treated as the first."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the warning and its reason."""
+        return f"cannot compare with the stored policy: {self.reason}"
+
+
+def difference_lines(direction: str, changes: Sequence[Difference]) -> list[str]:
+    """Format a comparison as a summary line, followed by one line for each difference."""
+    summaries = {"same": "the same", "both": "looser and tighter", "first": "the first profile here"}
+    rows = [f"against the profile in force: {summaries.get(direction, direction)}"]
+    for change in changes:
+        position = f" (line {change.line})" if change.line else ""
+        rows.append(f"  {change.direction}: {one_line(change.text)}{position}")
+    return rows
+
+
+def policy_for(wallet: str, policies: Sequence[PolicyShown]) -> PolicyShown | None:
+    """Return the wallet's own policy, or else the default policy, or None."""
+    by_wallet = {policy.wallet: policy for policy in policies}
+    return by_wallet.get(wallet) or by_wallet.get(None)
+
+
+def active_policy(datadir: DataDir, wallet: str) -> PolicyShown:
+    """Return the policy that covers a wallet, or else any active policy. Raise StateError if there is none."""
+    node = Node(datadir)
+    policies = node.policies() if node.is_running() else _stored_policies(datadir)
+    if not policies:
+        raise no_policy()
+    return policy_for(wallet, policies) or policies[0]
+
+
+def active_texts(datadir: DataDir, wallet: str) -> Texts:
+    """Return the profile that covers a wallet, with its payee lists. Raise StateError if there is none."""
+    node = Node(datadir)
+    texts = _texts_at_running_node(node, wallet) if node.is_running() else _stored_texts(datadir, wallet)
+    if texts is None:
+        raise no_policy()
+    return texts
+
+
+def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> Weighing:
+    """Compare a profile with a wallet's policy. A stopped node compares with its default policy."""
+    node = Node(datadir)
+    if node.is_running():
+        profiles = profiles_of(datadir.network)
+        if (active := _texts_at_running_node(node, wallet)) is not None:
+            profiles.adopt(active, NO_WALLET, at_ms=0, policy_ms=0)
+    else:
+        with opened(datadir, "node") as party:
+            profiles = _stored_profiles(party, NO_WALLET, progress)
+    return profiles.weigh(texts, NO_WALLET)
+
+
+def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress) -> PolicySet:
+    """Propose a profile. A tighter one becomes active at once; a looser one is returned as a pending change.
+
+    Raises:
+        StateError: the profile is looser or is for one wallet, and the node is stopped.
+    """
+    node = Node(datadir)
+    if not node.is_running():
+        return _set_at_stopped_node(datadir, texts, wallet, unlock, progress)
+    seed = unlock(datadir)
+    identity = seed.keys(datadir.network).identity()
+    seed.wipe()
+    result = node.set_policy(texts, identity.sign, wallet=wallet)
+    progress(PolicyCompared(result.direction, result.changes))
+    return result
+
+
+def change_waits(change: ChangeShown) -> Waiting:
+    """Return the error that says what a looser policy still needs, and who must run which command."""
+    short_id = change.id[:16]
+    missing = "; ".join(change.missing or ())
+    text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
+    if change.missing_consents:
+        text += f"; to consent, they run `assent policy consent {short_id}`"
+    return Waiting(text, code="policy-change-pending")
+
+
+def simulate(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
+    """Replay past requests against a draft: the last 500 at a running node, or all at a stopped one."""
+    node = Node(datadir)
+    return (
+        node.simulate(draft, wallet)
+        if node.is_running()
+        else _simulate_from_records(datadir, draft, wallet, unlock)
+    )
+
+
+def _texts_at_running_node(node: Node, wallet: str) -> Texts | None:
+    policy = policy_for(wallet, node.policies())
+    if policy is None:
+        return None
+    base = policy.base or ""
+    # An older node does not know `policy-payees`, so ask only if the profile can name a payee file.
+    return (
+        Texts(policy.text, base, node.payee_lists())
+        if "file:" in policy.text + base
+        else Texts(policy.text, base)
+    )
+
+
+def _stored_policies(datadir: DataDir) -> list[PolicyShown]:
+    from cluster.admin.policies import kept_facts
+
+    with opened(datadir, "node") as party:
+        return [
+            kept_facts(record, None if wallet_id == NO_WALLET else wallet_id.hex()[:16])
+            for wallet_id, record in policies_in_force(party).items()
+        ]
+
+
+def _stored_texts(datadir: DataDir, wallet: str) -> Texts | None:
+    with opened(datadir, "node") as party:
+        records = {wallet_id.hex(): record for wallet_id, record in policies_in_force(party).items()}
+    record = records.get(wallet) or records.get(NO_WALLET.hex())
+    return None if record is None else texts_of(record)
+
+
+def _set_at_stopped_node(
+    datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress
+) -> PolicySet:
+    """Accept only a profile that is not looser: a cooldown needs the node's clock, and its peers must be told."""
+    with opened(datadir, "node") as party:
+        party.keys(unlock(datadir))
+        wallet_id = _stored_wallet_id(party, wallet)
+        profiles = _stored_profiles(party, wallet_id, progress)
+        replaces_invalid = not profiles.kept and profiles.next_version(wallet_id) > 1
+        if wallet and not replaces_invalid:
+            raise StateError(
+                "--wallet needs a running node; start it with `assent run` and try again", code="not-running"
+            )
+        weighing = profiles.weigh(texts, wallet_id)
+        direction = "first" if weighing.first else weighing.diff.direction.value
+        changes = [] if weighing.first else Difference.all_of(weighing.diff)
+        progress(PolicyCompared(direction, changes))
+        if weighing.loosens:
+            raise StateError(
+                "this profile is looser, so the node must be running to start the cooldown and notify the others; "
+                "start it with `assent run` and try again",
+                code="not-running",
+            )
+        record = profiles.adopt(texts, wallet_id, at_ms=wall_ms(), policy_ms=wall_ms())
+        party.append_records(record, wallet_id=wallet_id)
+    return PolicySet(record.digest.hex(), direction, changes, in_force=True, version=record.version)
+
+
+def _stored_wallet_id(party: Party, name: str) -> bytes:
+    if not name:
+        return NO_WALLET
+    for record in party.standing:
+        entry = read(record)
+        if isinstance(entry, WalletRecord) and decode(entry.charter, Charter).name == name:
+            return record.wallet_id
+    raise no_wallet(name)
+
+
+def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
+    """Load the policy stored for one id. An invalid one would prevent every start, so any profile may replace it."""
+    profiles = profiles_of(party.datadir.network)
+    record = policies_in_force(party).get(wallet_id)
+    if record is None:
+        return profiles
+    profiles.apply(record, wallet_id)
+    try:
+        profiles.settle()
+    except ValueError as error:
+        progress(StoredPolicyInvalid(str(error)))
+        profiles = profiles_of(party.datadir.network)
+        profiles.supersede(record)
+    return profiles
+
+
+def _simulate_from_records(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
+    from cluster.admin.policy_tools import simulated
+    from cluster.node.node import Node as NodeMachine
+    from cluster.node.vault import Vault
+    from cluster.process.serving_node import policy_judge
+
+    with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
+        keys = party.keys(unlock(datadir))
+        roster = party.need_roster()
+        judge = policy_judge(roster, party.part.identity, archive)
+        try:
+            machine = NodeMachine(
+                roster=roster,
+                roster_digest=party.roster_digest,
+                identity=keys.identity(),
+                boot_id=os.urandom(16),
+                vault=Vault(keys.secrets, keys.sealing_key()),
+                judge=judge,
+                records=archive,
+            )
+        except ValueError as error:
+            raise StateError(f"{datadir.database}: invalid record ({error})", code="invalid-record") from None
+        return simulated(machine, judge, draft, wallet, lambda: party.records)

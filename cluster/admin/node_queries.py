@@ -1,0 +1,212 @@
+"""Answer a node's read-only control requests. None of them needs the owner's proof."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.admin import app_views, bundles, replies, requests
+from cluster.admin.facts import called, complaints_shown
+from cluster.admin.node_facts import (
+    backup_file_of,
+    chain_shown,
+    grants_facts,
+    heads_facts,
+    replaced_here,
+    wallet_of_node,
+)
+from cluster.admin.pending import (
+    ChangeList,
+    CopyAwaited,
+    FoundMatters,
+    Matter,
+    OpenRequests,
+    PendingMatters,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
+from cluster.judge.judgement import Judge
+from cluster.machine.step import Now
+from cluster.messages.codec import encode
+from cluster.messages.kinds import Decision
+from cluster.messages.states import Stage
+from cluster.node.node import Node
+from cluster.node.plans import Plan
+from cluster.node.ticket import Ticket, TicketTrace
+from cluster.records.log import Record
+from cluster.requests.confirmation_code import request_words
+from policy.profile.spend_words import Unusual, describe
+
+if TYPE_CHECKING:
+    from cluster.admin.policy_tools import PolicyQuery
+
+__all__ = ["NodeQueries", "Query"]
+
+Query = Callable[[Any, Now], Struct]
+
+MAX_FOUND = 16
+STATES = ("open", "may-be-signed", "refused", "closed", "final")
+
+
+class NodeQueries:
+    """A read-only view of a node, in the shape of the control socket's replies."""
+
+    def __init__(
+        self, node: Node, roster_exact: bytes, judge: Judge, records: Callable[[], Iterable[Record]]
+    ) -> None:
+        self._node = node
+        self._roster_exact = roster_exact
+        self._judge = judge
+        self._records = records
+
+    def table(self) -> dict[type[requests.Request[Any]], Query]:
+        """Return the function that answers each type of read-only request."""
+        node, judge = self._node, self._judge
+        return {
+            requests.GetStatus: self._status,
+            requests.ListPending: self._pending,
+            requests.ListOpen: self._open,
+            requests.Find: self._find,
+            requests.GetBackup: self._backup,
+            requests.ListWallets: lambda _, now: replies.NodeWallets(self._wallets(now)),
+            requests.ListGrants: lambda _, now: replies.GrantList(grants_facts(node, judge, now)),
+            requests.ListPolicies: lambda _, now: replies.ActivePolicies(policy_shown(node)),
+            requests.ListChanges: lambda _, now: ChangeList(changes_shown(node, judge.budget_time(now))),
+            requests.GetChangeTexts: lambda request, _: change_texts(node, request.id),
+            requests.GetAddress: lambda request, _: app_views.receive_address(node, request),
+            requests.ListSigned: lambda request, _: app_views.signed_spends(node, request, self._records()),
+            requests.DescribePolicy: lambda request, _: app_views.describe_policy(node, request),
+            requests.WeighPolicy: lambda request, _: app_views.weigh_policy(node, request),
+            requests.GetRoster: lambda _, now: replies.EncodedRoster(encode(node.roster).hex()),
+            requests.GetBundleJob: lambda request, _: bundles.poll_job(node, request),
+            requests.GetPayeeLists: self._policy_query,
+            requests.Explain: self._policy_query,
+            requests.GetBudgets: self._policy_query,
+            requests.Simulate: self._policy_query,
+            requests.GetShadowReport: self._policy_query,
+        }
+
+    def keyed_plans(self) -> list[Plan]:
+        """Return the plans of the wallets whose key generation has finished."""
+        stages = {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
+        return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
+
+    def matter(self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = ()) -> Matter:
+        """Return the wallet, request or policy change with a known id. `lines` is the node's question about it."""
+        plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
+        if plan is not None:
+            return self._plan(plan, lines)
+        if ticket is not None:
+            return self._ticket(ticket, lines)
+        return find_changes(self._node, subject_id.hex(), policy_ms)[0]
+
+    def _policy_query(self, request: PolicyQuery, now: Now) -> Struct:
+        # Imported late so that a node loads simulation and explanation only if its owner uses them.
+        from cluster.admin.policy_tools import answer_query
+
+        return answer_query(self._node, self._judge, request, now, self._records)
+
+    def _status(self, request: requests.GetStatus, now: Now) -> replies.NodeStatus:
+        node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()
+        clocks = node.beats.clocks_apart(now)
+        return replies.NodeStatus(
+            role="node",
+            name=roster.name_of(node.me),
+            network=roster.network,
+            records=node.head.height,
+            record_head=node.head.hash.hex(),
+            clock_in_doubt=self._judge.clock_in_doubt,
+            heads=heads_facts(node, now),
+            policies=tuple(policy_shown(node)),
+            policy_changes=tuple(changes_shown(node, self._judge.budget_time(now))),
+            wallets=tuple(self._wallets(now)),
+            pending=len(node.questions(now)),
+            notices=tuple(node.signing.tickets.notices),
+            requests={state: counts.get(state, 0) for state in STATES},
+            complaints=complaints_shown(node.complaints.counts, roster),
+            dropped=complaints_shown(node.complaints.dropped, roster),
+            clock_off_ms=clocks.own_ms,
+            wrong_clocks=dict(clocks.others),
+            clocks_say=str(clocks),
+            chain=chain_shown(node),
+        )
+
+    def _wallets(self, now: Now) -> list[replies.NodeWallet]:
+        return [wallet_of_node(self._node, self._judge, plan, now) for plan in self.keyed_plans()]
+
+    def _backup(self, request: requests.GetBackup, now: Now) -> replies.BackupFile:
+        return backup_file_of(
+            self._node, self._judge, self._roster_exact, called(request.wallet, self.keyed_plans())
+        )
+
+    def _pending(self, request: requests.ListPending, now: Now) -> PendingMatters:
+        questions = self._node.questions(now)
+        return PendingMatters([self.matter(question.subject, 0, question.lines) for question in questions])
+
+    def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
+        live = self._node.signing.tickets.live()
+        return OpenRequests([self._ticket(ticket) for ticket in live if ticket.expires_at_ms >= now.wall_ms])
+
+    def _find(self, request: requests.Find, now: Now) -> FoundMatters:
+        prefix, plans, tickets = request.prefix, self._node.keygen.plans, self._node.signing.tickets
+        matches = [
+            *(self._plan(plan) for key, plan in plans.items() if key.hex().startswith(prefix)),
+            *(self._ticket(ticket) for key, ticket in tickets.whole.items() if key.hex().startswith(prefix)),
+            *(self._trace(trace) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
+            *find_changes(self._node, prefix, self._judge.budget_time(now)),
+        ]
+        return FoundMatters(matches[:MAX_FOUND])
+
+    def _plan(self, plan: Plan, lines: tuple[str, ...] = ()) -> Matter:
+        reply_type = CopyAwaited if plan.stage == Stage.MADE else WalletProposed
+        question = list(lines or self._node.keygen.question(plan).lines)
+        return reply_type(
+            plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, question, plan.exact.hex()
+        )
+
+    def _ticket(self, ticket: Ticket, lines: tuple[str, ...] = ()) -> RequestShown:
+        subject = ticket.subject
+        unusual = Unusual.of(subject.spend, replaced_here(self._judge, subject))
+        shown = RequestShown(
+            id=subject.request_id.hex(),
+            wallet=subject.wallet.charter.name,
+            state=ticket.state,
+            expires_at_ms=ticket.expires_at_ms,
+            lines=list(describe(subject.spend, unusual.replaces)),
+            warnings=list(unusual.lines()),
+            why=list(lines),
+            reasons=list(ticket.judgement.reasons),
+            decision=Decision(ticket.judgement.decision).name.lower(),
+            codes=list(ticket.judgement.codes),
+            number=ticket.judgement.number,
+            unlocked=ticket.judgement.unlocked,
+            client=self._node.roster.name_of(subject.client),
+            note=subject.note,
+            match_words=request_words(subject.request_id),
+            sent_sats=subject.spend.sent_sats,
+            fee_sats=subject.spend.fee_sats,
+            change_sats=subject.spend.change_sats,
+            payments=app_views.payments_of(subject.spend),
+            invoices=app_views.invoices_of(subject.spend) or None,
+        )
+        return replace(shown, **unusual.facts())
+
+    def _trace(self, trace: TicketTrace) -> RequestShown:
+        """Summarize an ended request without rereading its PSBT from disk."""
+        return RequestShown(
+            id=trace.request_id.hex(),
+            wallet=self._node.keygen.wallets[trace.wallet_id].charter.name,
+            state=trace.state,
+            expires_at_ms=trace.expires_at_ms,
+            lines=[],
+            why=[],
+            reasons=[],
+            decision=trace.decision.name.lower(),
+            codes=list(trace.judged),
+            client=self._node.roster.name_of(trace.client),
+        )

@@ -1,0 +1,277 @@
+"""Every verb of the control socket has a request struct, a handler and a typed call, and releases agree on the JSON.
+
+`older_requests.jsonl` holds one request of each shape as the commands of release 3 sent it, with the key that signed
+its proof.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from nacl.signing import VerifyKey
+from worlds.homely import AT_NODE, Home
+from worlds.policed import FRIENDS
+from worlds.spends import STRANGER, payment
+from worlds.world import World
+
+from assent.cli.commands import run
+from assent.node import Coordinator, Node
+from cluster.admin import requests
+from cluster.admin.coordinator_handler import COORDINATOR_VERBS
+from cluster.admin.node_handler import NodeHandler
+from cluster.admin.proofs import proof_message
+from cluster.admin.replies import BundleJobStatus
+from cluster.admin.sessions import SESSION_VERBS
+from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.judge.profiles import Texts
+from cluster.messages.offline import BundleAsk
+from cluster.process.config import Config, write_config
+from cluster.process.lending import LentKeys
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+
+ID = "ab" * 32
+ENVELOPE = {"challenge", "proof"}
+OLDER = [
+    json.loads(line) for line in Path(__file__).with_name("older_requests.jsonl").read_bytes().splitlines()
+]
+STRUCTS = [
+    value
+    for value in vars(requests).values()
+    if isinstance(value, type) and issubclass(value, requests.Request) and value is not requests.Request
+]
+PLAIN, WITH_PAYEES = Texts("text"), Texts("text", "base", ((b"digest", b"list"),))
+
+
+class NotAnswered(Exception):
+    pass
+
+
+def sign(message: bytes) -> bytes:
+    return bytes(64)
+
+
+def datadir_of(root: Path, role: str) -> DataDir:
+    datadir = DataDir(root, "regtest")
+    datadir.create()
+    write_private(datadir.config_file, write_config(Config(role, "home", "regtest")))
+    return datadir
+
+
+@pytest.fixture(scope="module")
+def node_verbs() -> dict[str, type[requests.Request]]:
+    world = World()
+    handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
+    return handler.verbs | SESSION_VERBS | requests.by_verb(requests.GetEvidence)
+
+
+@pytest.fixture
+def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
+    """The requests that all typed calls send. Only challenges are answered."""
+    log = []
+
+    def record(path, request, timeout_s=0):
+        log.append(request)
+        if request["do"] not in {"challenge", "session-challenge"}:
+            raise NotAnswered
+        return {"challenge": "00"}
+
+    monkeypatch.setattr("assent._control.control_call", record)
+    monkeypatch.setattr("cluster.process.lending.control_call", record)
+    node = Node(datadir_of(tmp_path, "node"))
+    coordinator, lent = Coordinator(node.datadir), LentKeys(node.datadir, b"token", b"")
+    calls = [
+        *(
+            node.status,
+            node.wallets,
+            node.backup,
+            node.evidence,
+            node.address,
+            node.signed,
+            node.freeze,
+            node.lock,
+        ),
+        *(
+            node.pending,
+            node.open_requests,
+            node.grants,
+            node.policies,
+            node.payee_lists,
+            node.describe_policy,
+        ),
+        *(
+            node.changes,
+            node.budgets,
+            node.shadow_report,
+            node.roster,
+            coordinator.status,
+            coordinator.wallets,
+        ),
+        lent.transport,
+        lambda: lent.sign(b"message"),
+        lambda: node.evidence_file("ab"),
+        lambda: node.confirm_copy(bytes(32), b"ack"),
+        lambda: node.use_addresses("vault", 1, 2, sign),
+        lambda: node.thaw("", sign),
+        lambda: node.confirm_clock(sign),
+        lambda: node.end_quarantine(sign),
+        lambda: node.find("ab"),
+        lambda: node.approve(ID, sign),
+        lambda: node.approve_unlocked(ID, b"token"),
+        lambda: node.refuse(ID),
+        lambda: node.consent(ID, sign),
+        lambda: node.give_grant(b"grant", b"signature", sign),
+        lambda: node.revoke_grant(ID),
+        lambda: node.weigh_policy(PLAIN),
+        lambda: node.change_texts(ID),
+        lambda: node.explain("ab"),
+        *(lambda texts=texts: node.set_policy(texts, sign) for texts in (PLAIN, WITH_PAYEES)),
+        *(lambda texts=texts: node.set_shadow(texts, sign) for texts in (PLAIN, WITH_PAYEES)),
+        *(lambda texts=texts: node.simulate(texts) for texts in (PLAIN, WITH_PAYEES)),
+        lambda: node.start_bundle_job(BundleAsk()),
+        lambda: node.bundle_job(BundleJobStatus("00", "", False)),
+        lambda: node.unlock(b"token", 1_000, sign),
+    ]
+    for call in calls:
+        with suppress(NotAnswered):
+            call()
+    return log
+
+
+def test_each_verb_has_a_struct_a_handler_and_a_typed_call(node_verbs, sent):
+    assert {struct.verb() for struct in STRUCTS} == node_verbs.keys() == {request["do"] for request in sent}
+    assert set(STRUCTS) == {*node_verbs.values(), *COORDINATOR_VERBS.values(), requests.ListEvidence}
+
+
+def test_a_typed_call_carries_a_proof_exactly_where_the_handler_needs_one(node_verbs, sent):
+    for request in sent:
+        approves_without_token = request.get("yes") is True and "token" not in request
+        assert ("proof" in request) == (node_verbs[request["do"]].needs_proof or approves_without_token), (
+            request
+        )
+
+
+def test_the_verbs_that_need_a_proof_are_refused_without_one():
+    world = World()
+    handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
+    for verb in (
+        "use-addresses",
+        "thaw",
+        "confirm-clock",
+        "end-quarantine",
+        "give-grant",
+        "set-policy",
+        "set-shadow",
+    ):
+        with pytest.raises(AuthenticationError):
+            handler.handle({"do": verb}, world.now, world.entropy())
+
+
+def test_typed_calls_send_every_shape_that_release_3_sent(sent):
+    def shape(request):
+        return request["do"], frozenset((key, type(value)) for key, value in request.items())
+
+    assert {shape(older["request"]) for older in OLDER} <= {shape(request) for request in sent}
+
+
+@pytest.mark.parametrize("older", OLDER, ids=lambda older: older["request"]["do"])
+def test_an_older_request_parses_and_gives_back_the_bytes_that_its_proof_signed(node_verbs, older):
+    request = older["request"]
+    struct = requests.ListEvidence if request == {"do": "evidence"} else node_verbs[request["do"]]
+    again = struct.from_json(request).to_json() | {key: request[key] for key in ENVELOPE & request.keys()}
+    assert again == request
+    if "proof" in request:
+        VerifyKey(bytes.fromhex(older["owner"])).verify(proof_message(again), bytes.fromhex(request["proof"]))
+
+
+@pytest.mark.parametrize(
+    ("struct", "fields", "key"),
+    [
+        (requests.Find, {"prefix": 5}, "prefix"),
+        (requests.Decide, {"id": "zz"}, "id"),
+        (requests.Decide, {"id": "00"}, "id"),
+        (requests.Decide, {"id": ID, "number": 7}, "number"),
+        (requests.Decide, {"id": ID, "token": None}, "token"),
+        (requests.FreezeWallet, {"everywhere_ms": -1}, "everywhere_ms"),
+        (requests.UseAddresses, {"next_receive": 2**31, "next_change": 0}, "next_receive"),
+        (requests.UseAddresses, {"next_receive": 0}, "next_change"),
+        (requests.Simulate, {"payees": ["list"]}, "payees"),
+        (requests.Simulate, {"payees": {"digest": 1}}, "payees"),
+    ],
+)
+def test_an_invalid_field_is_named(struct, fields, key):
+    with pytest.raises(UsageError, match=f"^{key} ", check=lambda error: error.code == "invalid-field"):
+        struct.from_json(fields)
+
+
+def test_only_true_approves():
+    assert [requests.Decide.from_json({"id": ID, "yes": yes}).yes for yes in (True, 1, "yes")] == [
+        True,
+        False,
+        False,
+    ]
+
+
+def test_a_token_is_in_no_repr():
+    assert "token" not in repr(requests.GetClientSecret(b"token"))
+
+
+def test_a_stopped_process_names_the_command_that_starts_it(tmp_path):
+    def advice(datadir: DataDir) -> str:
+        with pytest.raises(StateError) as caught:
+            Node(datadir).backup()
+        assert (caught.value.code, caught.value.exit_code) == ("not-running", 3)
+        return str(caught.value).split("`")[1]
+
+    assert advice(datadir_of(tmp_path / "alone", "coordinator")) == "assent coordinator run"
+    first, joined = datadir_of(tmp_path / "first", "node"), datadir_of(tmp_path / "joined", "node")
+    assert advice(first) == "assent node run"
+    assert advice(datadir_of(first.root / "coordinator", "coordinator")) == advice(first) == "assent run"
+    (joined.root / "regtest.anchor").touch()
+    assert advice(joined) == "assent run"
+
+
+@pytest.mark.slow
+def test_a_node_loads_no_policy_report_before_it_is_asked_for_one():
+    code = "import sys, cluster.admin.node_handler; print(*sys.modules)"
+    loaded = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+    ).stdout.split()
+    late = {
+        "cluster.admin.policy_tools",
+        "policy.trying.simulate",
+        "policy.explaining.prose",
+        "policy.explaining.verdict",
+    }
+    assert not late & set(loaded)
+
+
+@pytest.mark.slow
+def test_a_program_manages_a_running_node(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    home = Home.make(tmp_path, FRIENDS.replace("then: approve", "then: ask"))
+    node, signer = Node(home.datadir), home.world.keys["node0"].identity().sign
+    request_id = home.world.request(
+        home.wallet, payment(home.wallet, script=STRANGER)
+    ).subject.request_id.hex()
+    assert home.world.run(lambda: bool(home.world.node("node0").questions(home.world.now)))
+    assert not node.is_running()
+    with home.running():
+        assert node.status().pending == 1
+        assert node.roster() == home.world.roster
+        assert node.address(index=2).index == 2
+        assert node.describe_policy().digest == node.policies()[0].digest
+        assert node.weigh_policy(Texts(FRIENDS)).waits
+        assert [matter.id for matter in (*node.pending(), *node.open_requests())] == [request_id] * 2
+        with pytest.raises(AuthenticationError):
+            node.approve(request_id, sign)
+        assert node.approve(request_id, signer).about.decision == "approve"
+        assert node.signed() == []
+        assert node.freeze().frozen
+        assert not node.thaw("", signer).frozen
+    assert run(["pending", *AT_NODE]) == 3
