@@ -50,6 +50,12 @@ SHOWN_REASONS = 3
 WIDTH = 110
 WALLET = "savings"
 
+_DECISIONS = {
+    "approve": "approved by its policy",
+    "ask": "its policy asks the owner, who has not answered",
+    "refuse": "refused, because:",
+}
+
 _BASE = f"""\
 schema: 1
 name: {{name}}
@@ -172,7 +178,7 @@ class Demo:
             verdict = _latest_verdict(cluster, name, "approve", "ask")
             codes = verdict.codes
             verdicts.append({"node": name, "decision": verdict.decision, "codes": codes})
-            self._note(f"{name}: {verdict.decision} ({', '.join(codes)})")
+            self._note(f"{name}: {_DECISIONS[verdict.decision]}")
         self._note(f"signed by 2 of 3 nodes and broadcast: {paid['txid']}")
         return {**paid, "transaction": server.sent[str(paid["txid"])].hex(), "verdicts": verdicts}
 
@@ -210,11 +216,11 @@ class Demo:
             verdict = _latest_verdict(cluster, name, "refuse")
             reasons = verdict.reasons
             verdicts.append({"node": name, "decision": verdict.decision, "reasons": reasons})
-            self._note(f"{name}: {verdict.decision}")
+            self._note(f"{name}: {_DECISIONS[verdict.decision]}")
             for reason in reasons[:SHOWN_REASONS]:
                 self._note(f"    {reason}")
             if len(reasons) > SHOWN_REASONS:
-                self._note(f"    and {len(reasons) - SHOWN_REASONS} more")
+                self._note(f"    and {len(reasons) - SHOWN_REASONS} more reasons")
         return {"exit_code": done.code, "psbt": str(file), "verdicts": verdicts}
 
     def _psbt(
