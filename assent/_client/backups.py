@@ -9,6 +9,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from assent._client.backup_copies import store_copy
 from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_file
 from assent._client.records import book_of, wallet_of
 from assent.events import Progress
@@ -105,6 +106,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         check_copy(path, copy, read_backup(export_backup(datadir, name).content)[0])
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
+        store_copy(datadir, wallet.wallet_id.hex(), path)
     return VerifiedCopy(wallet, name, stage, role == "node", tuple(match_words("wallet", copy.recovery_data)))
 
 

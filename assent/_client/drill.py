@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -71,19 +72,29 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
         connection.send(step)
         connection.wait(lambda: view.over or bool(view.rejected), timeout_s)
         fault, endpoint, wall_ms = connection.client.trouble, connection.where, now().wall_ms
+        is_heard = connection.client.cluster.heard
         clocks = {
             identity: node.clock_off_ms(wall_ms) for identity, node in connection.client.cluster.nodes.items()
         }
     if view.rejected:
         raise Refused(f"the coordinator rejected the drill ({view.rejected})", code="drill-rejected")
-    if not view.over:
-        raise PeerError(
-            f"{endpoint} did not finish the drill in time{f' ({fault})' if fault else ''}; "
-            "check that the coordinator runs (`assent run`)",
-            code="drill-timeout",
-        )
     roster, identities = client.party.need_roster(), [member.identity for member in wallet.charter.members]
     nodes = tuple(
         NodeOutcome(roster.name_of(node), view.word(node), clocks.get(node, 0)) for node in identities
     )
+    if not view.over:
+        raise _timeout(
+            endpoint, fault, [node.node for node in nodes if node.outcome == "silent"], is_heard=is_heard
+        )
     return DrillResult(wallet.charter.name, view.whole, nodes)
+
+
+def _timeout(endpoint: str, fault: str, silent: Sequence[str], *, is_heard: bool) -> PeerError:
+    problem = f"{endpoint} did not finish the drill in time{f' ({fault})' if fault else ''}"
+    if not is_heard:
+        advice = "check that the coordinator runs (`assent run`)"
+    elif silent:
+        advice = f"no result yet from {', '.join(silent)}; start each with `assent run`, or raise --timeout"
+    else:
+        advice = "raise --timeout"
+    return PeerError(f"{problem}; {advice}", code="drill-timeout")

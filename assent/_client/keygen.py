@@ -46,7 +46,7 @@ _STATES = {
 _OWNER_COMMANDS = {
     "asked": "`assent approve {charter}`",
     "copy-awaited": "`assent backup show --wallet {wallet} --out FILE` and `assent backup check FILE`",
-    "unreachable": "`assent run`",
+    "unreachable": "`assent run` (if it is air-gapped, run `assent offline export --to {node}` here)",
 }
 
 
@@ -153,9 +153,10 @@ def make_wallet(
 
         def has_ended() -> bool:
             for identity, node in view.nodes.items():
+                name = roster.name_of(identity)
                 commands = _OWNER_COMMANDS.get(node.reach, "") if manual else ""
-                commands = commands.format(charter=charter_id.hex()[:16], wallet=charter.name)
-                event = KeygenProgressed(roster.name_of(identity), node.reach, commands)
+                commands = commands.format(charter=charter_id.hex()[:16], wallet=charter.name, node=name)
+                event = KeygenProgressed(name, node.reach, commands)
                 if states.get(identity) != event:
                     states[identity] = event
                     client.progress(event)

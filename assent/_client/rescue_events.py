@@ -83,7 +83,7 @@ class ApprovalsNeeded(Event, frozen=True):
 
     def describe(self) -> str:
         """Return who must approve, and how."""
-        owners = f"the owners of {', '.join(self.nodes)}"
+        owners = f"enough of the owners of {', '.join(self.nodes)}"
         return f"{owners} must review it with `assent pending`, then run `assent approve ID`"
 
 

@@ -39,7 +39,9 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
             raise ConfigError(
                 f"there are several wallets ({names}); choose one with --wallet", code="ambiguous-wallet"
             )
-        raise ConfigError(f"no wallet {name or 'exists'} here; wallets: {names}", code="unknown-wallet")
+        if name:
+            raise ConfigError(f"no wallet {name} here; wallets: {names}", code="unknown-wallet")
+        raise ConfigError("no wallet here yet; create one with `assent keygen` on a client", code="no-wallet")
     [summary] = matches
     if summary.stage != Stage.COMPLETE:
         raise _incomplete(f"wallet {summary.name}")

@@ -45,11 +45,12 @@ def address(
       assent address --index 5
     """
     if new and index is not None:
-        raise UsageError("give either --new or --index, not both")
+        raise UsageError("give either --new or --index, not both", code="conflicting-options")
     if used or used_change:
         if new or index is not None:
             raise UsageError(
-                "--used and --used-change cannot be combined with --new or --index; run them first"
+                "--used and --used-change cannot be combined with --new or --index; run them first",
+                code="conflicting-options",
             )
         _mark_used(call, wallet, used or 0, used_change or 0)
         return

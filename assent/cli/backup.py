@@ -7,7 +7,6 @@ from pathlib import Path
 
 import click
 
-from assent._client.backup_copies import store_copy
 from assent._client.backups import export_backup, read_backup_file, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
@@ -95,11 +94,8 @@ def backup_check(call: Call, *, file: Path) -> None:
     Examples:
       assent backup check /media/usb/vault.json
     """
-    datadir = call.locate()
-    copy = verify_copy(datadir, file, call.output.report)
+    copy = verify_copy(call.locate(), file, call.output.report)
     name = copy.wallet.charter.name
-    if copy.is_confirmed:
-        store_copy(datadir, copy.wallet.wallet_id.hex(), file)
     if copy.local_name != name:
         call.output.talk(f"another wallet here is named {name}, so this one is called {copy.local_name}")
     call.output.talk(

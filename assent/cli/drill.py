@@ -18,7 +18,7 @@ __all__ = ["drill"]
 
 _OUTCOMES = {
     "signs": "signs, and its copy of the wallet matches",
-    "silent": "NO ANSWER; its owner must start it with `assent run`",
+    "silent": "NO ANSWER; its owner must start it with `assent run` (if air-gapped: `assent offline export --drill`)",
     "drill-failed": "DID NOT SIGN; its owner must check its log",
     "drill-copy": "HAS A DIFFERENT COPY of this wallet than this client; its owner must investigate now",
     "drill-locked": "is a phone whose key share is locked; its owner must first choose “Take part in a drill”",

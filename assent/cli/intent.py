@@ -60,7 +60,8 @@ def intent_make(
     """Sign an intent and write it to a file, for use with `assent sign --intent`."""
     if len(payees) != len(amounts):
         raise UsageError(
-            f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment"
+            f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment",
+            code="missing-option",
         )
     life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin")
     network, max_fee_sats = call.locate("client").network, amount_sats(max_fee, "--max-fee")

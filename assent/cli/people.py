@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from contextlib import AbstractContextManager
 from functools import partial
@@ -42,7 +43,10 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
     """
     with as_person(call, gatherer) as (connection, roster):
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
-    paragraphs = [call.output.amounts(_text(request, roster)) for request in listed.readable]
+    code_label = (
+        "confirmation code" if sys.stdout.isatty() else "match words"
+    )  # scripts may parse piped output
+    paragraphs = [call.output.amounts(_text(request, roster, code_label)) for request in listed.readable]
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"
         paragraphs.append(call.output.styled(warning, Level.WARNING))
@@ -107,7 +111,7 @@ def _print_reply(
     )
 
 
-def _text(request: OpenRequest, roster: Roster) -> str:
+def _text(request: OpenRequest, roster: Roster, code_label: str = "confirmation code") -> str:
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
@@ -119,7 +123,7 @@ def _text(request: OpenRequest, roster: Roster) -> str:
     ]
     rows += [f"  {one_line(row)}" for row in describe(subject.spend, request.replaces)]
     rows += [f"  note {foreign(subject.note)}"] if subject.note else []
-    rows.append(f"  match words: {request_words(subject.request_id)}")
+    rows.append(f"  {code_label}: {request_words(subject.request_id)}")
     return "\n".join([*rows, f"  state {view.state}, as the coordinator says"])
 
 

@@ -124,7 +124,8 @@ def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, ps
         raise UsageError("run a rescue on a client, or on a node with --listen", code="wrong-role")
     if psbt_file is not None and (not listen or has_coins or out is not None):
         raise UsageError(
-            "--psbt needs --listen, and excludes --coins, --coin and --out; with a coordinator, use `assent sign`"
+            "--psbt needs --listen, and excludes --coins, --coin and --out; with a coordinator, use `assent sign`",
+            code="conflicting-options",
         )
 
 

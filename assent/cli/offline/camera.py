@@ -142,7 +142,7 @@ def _import_libraries() -> None:
     except ImportError:
         raise ConfigError(
             "reading QR codes needs the `camera` extra; install it from requirements.lock, or use a file or text",
-            code="camera-extra-missing",
+            code="missing-extra",
         ) from None
 
 

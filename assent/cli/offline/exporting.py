@@ -55,7 +55,7 @@ def export(
     """
     prefix = hex_prefix(request, "assent offline export") if request else ""
     if others and not (to and prefix):
-        raise UsageError("--with needs both a request ID and --to")
+        raise UsageError("--with needs both a request ID and --to", code="missing-option")
     if pairing_relay.is_open(call.locate()):
         pairing_relay.export(call, giving)
         return
@@ -73,7 +73,7 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
         until = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(bundle.expires_at_ms // 1000))
         talk(f"request {request_id.hex()[:16]}, for {signer}")
         talk(
-            f"  take along the match words “{words}”, the number {number}, and the address as the payee sent it"
+            f"  take along the confirmation code “{words}”, the number {number}, and the address as the payee sent it"
         )
         talk(
             f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"

@@ -71,7 +71,7 @@ class OwnerPrompts:
         if subject.note:
             self.tell(f"  note {foreign(subject.note)}")
         self.tell(f"  approved by: {', '.join(others) or 'no online device'}")
-        self.tell(f"  match words: {request_words(subject.request_id)}\n")
+        self.tell(f"  confirmation code: {request_words(subject.request_id)}\n")
 
     def confirms(self, ticket: Ticket) -> Answer:
         """Ask for the amount and the end of each address. Three mismatches abort; only `no` rejects the request."""

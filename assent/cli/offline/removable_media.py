@@ -19,9 +19,7 @@ def check_writable(path: Path, beginning: bytes) -> None:
             code="folder-missing",
         )
     if not os.access(path.parent, os.W_OK):
-        raise StateError(
-            f"{path.parent}: the folder is not writable; choose another", code="folder-unwritable"
-        )
+        raise StateError(f"{path.parent}: the folder is not writable; choose another", code="not-writable")
     if not os.path.lexists(path):
         return
     if path.is_file() and not path.is_symlink():

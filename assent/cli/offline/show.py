@@ -31,7 +31,7 @@ def address(call: Call, *, wallet: str, to_verify: str, index: int | None, qr: b
     This device derives the address from its own copy of the wallet, so an online device cannot substitute another.
     """
     if to_verify and index is not None:
-        raise UsageError("give either ADDRESS or --index, not both")
+        raise UsageError("give either ADDRESS or --index, not both", code="conflicting-options")
     datadir = call.locate()
     script = script_of(to_verify, datadir.network, "ADDRESS") if to_verify else None
     with open_signer(datadir, call.unlock) as signer:

@@ -69,7 +69,10 @@ def giving_options(command: Callable[..., None]) -> Callable[..., None]:
         if STANDARD_INPUT in (out, page):
             raise UsageError("--out and --page need a file name; use --text to print the bundle")
         if out is not None and out == page:
-            raise UsageError("--out and --page name the same file; use a different file for each")
+            raise UsageError(
+                "--out and --page name the same file; use a different file for each",
+                code="conflicting-options",
+            )
         if out is not None and not out.is_dir():
             removable_media.check_writable(out, MAGIC)
         if page is not None:
@@ -142,7 +145,7 @@ def taking_options(command: Callable[..., None]) -> Callable[..., None]:
     @wraps(command)
     def wrapped(*given: object, source: tuple[Path, ...], camera: str | None, **options: object) -> None:
         if source and camera is not None:
-            raise UsageError("give either SOURCE or --camera, not both")
+            raise UsageError("give either SOURCE or --camera, not both", code="conflicting-options")
         command(*given, taking=Taking(source, camera), **options)
 
     return wrapped

@@ -66,7 +66,7 @@ def told(home: Home, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.Mon
 def test_which_of_several_wallets_is_asked_for_by_name(told: Any, party: str) -> None:
     error = told(party, "show", code=2)["error"]
     assert error["code"] == "ambiguous-wallet"
-    assert error["text"].endswith("vault, savings")
+    assert "vault, savings" in error["text"]
     for name in ("vault", "savings"):
         assert told(party, "show", "--wallet", name)["wallet"] == name
 
@@ -107,7 +107,7 @@ def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, p
     for part in ("charter", "roster", "other wallet"):
         copy.write_bytes(write_backup(altered(part, early)))
         error = told(party, "check", str(copy), code=3)["error"]
-        assert "this copy differs from what is kept here; make a new one" in error["text"], part
+        assert error["code"] == "backup-differs", part
     copy.write_bytes(write_backup(replace(backup, acks=backup.acks[::-1])))
     assert "acknowledgements are not those" in told(party, "check", str(copy), code=3)["error"]["text"]
 

@@ -203,11 +203,11 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     assert run(["intent", "show", "i.txt", *AT_CLIENT]) == 0
     assert "  fee at most 500sat" in capsys.readouterr().out
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS]) == 2
-    assert "not overwritten" in said(capsys)
+    assert "i.txt already exists" in said(capsys)
     # It goes with the request: what cannot be carried is said before anything is asked.
     Path("spend.psbt").write_bytes(payment(home.wallet, script=STRANGER))
     assert run(["sign", "spend.psbt", "--intent", "pass", *AT_CLIENT, *PASS]) == 2
-    assert "this is no intent's file" in said(capsys)
+    assert "pass is not an intent file" in said(capsys)
     assert run(["sign", "spend.psbt", "--intent", "i.txt", "--timeout", "1s", *AT_CLIENT, *PASS]) != 0
     with opened(DataDir(Path("client").absolute(), "regtest")) as party:
         [entry] = [read(record) for record in party.records if record.kind == "request"]
@@ -224,8 +224,8 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     [
         (("--coin", "12:1"), "--coin: "),
         (("--coin", "ab" * 32 + ":4294967296"), "--coin: "),
-        (("--coin", COIN, "--to", TO), "--to and --amount go together"),
-        (("--coin", COIN, "--amount", "1sat"), "--to and --amount go together"),
+        (("--coin", COIN, "--to", TO), "2 --to but 1 --amount"),
+        (("--coin", COIN, "--amount", "1sat"), "1 --to but 2 --amount"),
         (("--coin", COIN, "--max-fee", "500"), "--max-fee: "),
         (("--coin", COIN, "--expires", "2"), "--expires: "),
         (("--coin", COIN, "--wallet", "other"), "no wallet other"),
@@ -248,7 +248,7 @@ def test_a_file_that_is_none_is_named(home: Home, capsys: pytest.CaptureFixture[
     for text in ("", "assent-intent 1\n", "assent-intent 2\n" + good.partition("\n")[2], good[:-8], "\xff"):
         Path("bad.txt").write_text(text, encoding="latin-1")
         assert run(["intent", "show", "bad.txt", *AT_CLIENT]) == 2
-        assert "bad.txt: this is no intent's file" in said(capsys)
+        assert "bad.txt is not an intent file" in said(capsys)
     head, body = good.split("\n", 1)
     swapped = body[:-8] + ("AAAA" if body[-8:-4] != "AAAA" else "BBBB") + body[-4:]
     Path("bad.txt").write_text(f"{head}\n{swapped}")
