@@ -1,1 +1,1 @@
-"""How devices meet: one invitation, one plan, and a few words that cover all of it; pure, and trusted by nobody."""
+"""The pairing protocol, without I/O: devices agree on one plan, and their owners verify it by comparing codes."""

@@ -1,8 +1,8 @@
-"""What a phone and a cluster's door say to each other before any letter: both ends, and the link that leads there.
+"""The handshake between a phone and the gateway, and the link that tells a phone where the gateway is.
 
-A browser speaks WebSocket alone, and TLS takes CURVE's place. The machine that ends it, even a proxy, sees who speaks
-and what letters say, and can forge none. Over the table's line it sees nothing: that is sealed under the invitation's
-secret.
+A browser can only use WebSocket, so TLS replaces CURVE. The machine that terminates TLS, even a proxy, can read
+messages and see who sends them, but cannot forge them. It cannot read pairing traffic, which is encrypted under
+the invitation's secret.
 """
 
 from __future__ import annotations
@@ -38,26 +38,29 @@ CHALLENGE_BYTES = 32
 ANSWER_BYTES = 32 + 64
 
 REPLACED, NOT_KNOWN, FLOODED = 4001, 4003, 4008
-"""Why the door hangs up: the same device dialled again, it does not know who this is, or it was too much."""
+"""WebSocket close codes: the same device connected again, the device is unknown, or it exceeded a rate limit."""
 
 DONE, NOT_DONE = b"\x00", b"\x01"
-"""The first byte of the answer to a call: what was asked for follows, or one line that says why not."""
+"""The first byte of a call's reply. DONE is followed by the result, NOT_DONE by a one-line error."""
 
 TICKET_BYTES = 16
 
 _DOMAIN = b"assent/door/v1\x00"
-_TO_TABLE, _FROM_TABLE = b"to the table", b"from the table"
+_TO_SERVER, _FROM_SERVER = b"to the table", b"from the table"
 
-_WHERE = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
+_HOST_PORT = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
 
 
 def answer_to(challenge: bytes, coordinator: bytes, identity: Identity) -> bytes:
-    """A device's answer to the door of a coordinator (identity key): who it is, and the proof."""
+    """Return a device's response to the gateway's challenge: its identity key and a signature.
+
+    `coordinator` is the identity key of the coordinator that runs the gateway.
+    """
     return identity.public + identity.sign(_DOMAIN + challenge + coordinator)
 
 
 def who_answered(answer: bytes, challenge: bytes, coordinator: bytes) -> bytes:
-    """Whose answer this is (identity key); b"" when it proves nothing."""
+    """Return the identity key that signed the response to `challenge`, or b"" if the response is invalid."""
     if len(answer) != ANSWER_BYTES:
         return b""
     identity, signature = answer[:32], answer[32:]
@@ -69,7 +72,7 @@ def who_answered(answer: bytes, challenge: bytes, coordinator: bytes) -> bytes:
 
 
 class PairingSeal:
-    """Seals what passes between a phone and the table, under the secret of their invitation."""
+    """Encrypts the messages between a phone and the pairing server under the invitation's secret."""
 
     __slots__ = ("_key",)
 
@@ -77,22 +80,22 @@ class PairingSeal:
         self._key = tagged_hash("assent/joining/door", secret)
 
     def question(self, message: bytes, nonce: bytes) -> bytes:
-        """A phone's message to the table; `nonce` is 24 fresh random bytes."""
-        return seal_with_key(self._key, message, context=_TO_TABLE, nonce=nonce)
+        """Encrypt a phone's request to the pairing server. `nonce` is 24 fresh random bytes."""
+        return seal_with_key(self._key, message, context=_TO_SERVER, nonce=nonce)
 
     def read_question(self, sealed: bytes) -> bytes | None:
-        """What a phone says; None from who has no such invitation."""
-        return self._opened(sealed, _TO_TABLE)
+        """Decrypt a phone's request. Return None if it was not encrypted under this invitation."""
+        return self._decrypt(sealed, _TO_SERVER)
 
     def answer(self, message: bytes, nonce: bytes) -> bytes:
-        """The table's answer."""
-        return seal_with_key(self._key, message, context=_FROM_TABLE, nonce=nonce)
+        """Encrypt the pairing server's reply. `nonce` is 24 fresh random bytes."""
+        return seal_with_key(self._key, message, context=_FROM_SERVER, nonce=nonce)
 
     def read_answer(self, sealed: bytes) -> bytes | None:
-        """What the table answers; None when that is not its own word."""
-        return self._opened(sealed, _FROM_TABLE)
+        """Decrypt the pairing server's reply. Return None if it fails authentication."""
+        return self._decrypt(sealed, _FROM_SERVER)
 
-    def _opened(self, sealed: bytes, context: bytes) -> bytes | None:
+    def _decrypt(self, sealed: bytes, context: bytes) -> bytes | None:
         try:
             return unseal_with_key(self._key, sealed, context=context)
         except StateError:
@@ -101,10 +104,10 @@ class PairingSeal:
 
 @dataclass(frozen=True, slots=True)
 class GatewayLink:
-    """What a phone opens: the page, and behind the `#`, which no server sees, its cluster's door.
+    """A link for a phone: the page's URL, with the gateway's address in the fragment, which no web server sees.
 
-    `where` is `host:port`; with an invitation the phone is to join, without one it is a member already.
-    With a `ticket` it fetches what the door keeps for a phone that was lost.
+    `where` is `host:port`. A link with an `invitation` pairs a new phone, and a link with a `ticket` fetches
+    the encrypted backup of a lost phone. A link with neither gives a paired phone the gateway's address.
     """
 
     page: str
@@ -121,13 +124,15 @@ class GatewayLink:
 
     @classmethod
     def read(cls, text: str) -> GatewayLink:
-        """Read a whole link, or what stands behind its page; UsageError says what is wrong with it."""
-        page, _, behind = text.strip().rpartition("#")
-        if behind.startswith("j="):
-            invitation = Invitation.read(behind[2:])
+        """Parse a link, or only its fragment. Raise UsageError if it is malformed."""
+        page, _, fragment = text.strip().rpartition("#")
+        if fragment.startswith("j="):
+            invitation = Invitation.read(fragment[2:])
             return cls(page, invitation.where, invitation)
-        if behind.startswith("d=") and _WHERE.fullmatch(behind[2:]):
-            return cls(page, behind[2:])
-        if found := re.fullmatch(rf"r=({_WHERE.pattern})/([0-9a-f]{{{2 * TICKET_BYTES}}})", behind):
-            return cls(page, found[1], ticket=bytes.fromhex(found[2]))
-        raise UsageError("this link names no cluster: open the one that the first device shows")
+        if fragment.startswith("d=") and _HOST_PORT.fullmatch(fragment[2:]):
+            return cls(page, fragment[2:])
+        if recovery := re.fullmatch(rf"r=({_HOST_PORT.pattern})/([0-9a-f]{{{2 * TICKET_BYTES}}})", fragment):
+            return cls(page, recovery[1], ticket=bytes.fromhex(recovery[2]))
+        raise UsageError(
+            "this link has no gateway address; open the link that the first device shows", code="invalid-link"
+        )

@@ -1,7 +1,8 @@
-"""The invitation: where the first device listens, and one secret that keeps strangers out.
+"""The invitation: the first device's address, and a secret that keeps uninvited peers out.
 
-`192.168.1.20:7711/abcd-efgh-...`: the address stays legible, so that a person can put another in its place; the rest
-is 128 bits and a checksum. It is not what keeps the coins safe: the compared words are, also once it has leaked.
+In `192.168.1.20:7711/abcd-efgh-...` the address is plain text, so that the user can replace it. The rest
+encodes 128 bits and a checksum. A leaked invitation does not endanger funds, because the confirmation codes
+protect the pairing.
 """
 
 from __future__ import annotations
@@ -21,62 +22,72 @@ SECRET_BYTES = 16
 
 _CHECK_BITS = 12
 _GROUP = 4
-_MESSAGES = 28
-"""128 bits and 12 of a checksum, five to a letter."""
+_CODE_LENGTH = 28
+"""The length of the base32 part: 128 bits of secret and 12 of checksum, at five bits per character."""
 
-_WHERE = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
+_HOST_PORT = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
 _MISREAD = str.maketrans({"0": "o", "1": "l", "8": "b"})
-"""Digits that no invitation has, and the letters that they are taken for."""
+"""Maps digits that base32 does not use to the characters that they are mistaken for."""
 
 
 @dataclass(frozen=True, slots=True)
 class Invitation:
-    """Where to dial (`host:port`), and the secret of this set-up."""
+    """The first device's address (`host:port`) and the secret of one pairing."""
 
     where: str
     secret: bytes = field(repr=False)
 
     @property
     def endpoint(self) -> str:
-        """Where to dial, as sockets have it."""
+        """The first device's address as a ZeroMQ endpoint."""
         return f"tcp://{self.where}"
 
     @property
     def line_key(self) -> TransportKey:
-        """The CURVE key under which the first device listens while devices join; it serves nothing else."""
+        """The pairing server's CURVE key, which is used for nothing else."""
         return TransportKey(tagged_hash("assent/joining/line", self.secret))
 
     @property
     def meeting(self) -> bytes:
-        """The name of this set-up, which every signed message carries."""
+        """The id of this pairing, which every signed pairing message includes."""
         return tagged_hash("assent/joining/meeting", self.secret)
 
     def __str__(self) -> str:
-        number = int.from_bytes(self.secret, "big") << _CHECK_BITS | _check(self.secret)
-        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:_MESSAGES]
-        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, _MESSAGES, _GROUP))}"
+        number = int.from_bytes(self.secret, "big") << _CHECK_BITS | _checksum(self.secret)
+        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:_CODE_LENGTH]
+        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, _CODE_LENGTH, _GROUP))}"
 
     @classmethod
     def read(cls, text: str) -> Invitation:
-        """Read what a person pasted, scanned or typed; UsageError says what is wrong with it."""
+        """Parse an invitation that was pasted, scanned or typed. Raise UsageError if it is malformed."""
         typed = "".join(text.split()).removeprefix("assentjoin").removeprefix("assent:")
         where, slash, code = typed.rpartition("/")
-        if not slash or not _WHERE.fullmatch(where):
-            raise UsageError("an invitation looks like 192.168.1.20:7711/abcd-efgh-...; copy all of its line")
-        messages = code.replace("-", "").lower().translate(_MISREAD)
-        if len(messages) != _MESSAGES:
+        if not slash or not _HOST_PORT.fullmatch(where):
             raise UsageError(
-                f"the invitation has {len(messages)} letters behind the /, and {_MESSAGES} are needed"
+                "invalid invitation; copy all of it, which looks like 192.168.1.20:7711/abcd-efgh-...",
+                code="invalid-invitation",
+            )
+        characters = code.replace("-", "").lower().translate(_MISREAD)
+        if len(characters) != _CODE_LENGTH:
+            raise UsageError(
+                f"the invitation has {len(characters)} characters after the /, expected {_CODE_LENGTH}; copy it again",
+                code="invitation-length",
             )
         try:
-            number = int.from_bytes(base64.b32decode(messages.upper() + "A==="), "big") >> 4
+            number = int.from_bytes(base64.b32decode(characters.upper() + "A==="), "big") >> 4
         except ValueError:
-            raise UsageError("the invitation holds a character that is none of a-z and 2-7") from None
+            raise UsageError(
+                "the invitation may contain only a-z and 2-7 after the /; check it for typos",
+                code="invitation-character",
+            ) from None
         secret = (number >> _CHECK_BITS).to_bytes(SECRET_BYTES, "big")
-        if number & ((1 << _CHECK_BITS) - 1) != _check(secret):
-            raise UsageError("a letter of the invitation is wrong, or two have changed places")
+        if number & ((1 << _CHECK_BITS) - 1) != _checksum(secret):
+            raise UsageError(
+                "the invitation's checksum is wrong; check it for a wrong or swapped character",
+                code="invitation-checksum",
+            )
         return cls(where, secret)
 
 
-def _check(secret: bytes) -> int:
+def _checksum(secret: bytes) -> int:
     return int.from_bytes(hashlib.sha256(b"assent/invitation" + secret).digest()[:2], "big") >> 4

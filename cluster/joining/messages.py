@@ -1,7 +1,8 @@
-"""What devices and the table say to each other: each message says everything so far, so any may be lost or repeated.
+"""The messages between a device and the pairing server. Each repeats all earlier state, so any may be lost or
+resent.
 
-The table's words never reach a screen: trouble is a code, and `TROUBLE` has the sentence for it. A table that could
-send a sentence could send the words that another screen expects.
+Text from the server is never displayed. It reports an error as a code, and `TROUBLE` holds the local message
+for it. A server that could send free text could display the confirmation code that another device expects.
 """
 
 from __future__ import annotations
@@ -32,13 +33,13 @@ __all__ = [
 ]
 
 JOINING_VERSION = 1
-"""The version of everything that is said while devices meet."""
+"""The version of the pairing messages."""
 
 MAX_DEVICES = 15
-"""The most devices that one set-up brings together."""
+"""The maximum number of devices in one pairing."""
 
-_SAID = b"assent/joining/said/v1\x00"
-_YES = b"assent/joining/yes/v1\x00"
+_MESSAGE_DOMAIN = b"assent/joining/said/v1\x00"
+_APPROVAL_DOMAIN = b"assent/joining/yes/v1\x00"
 
 _Plan = Annotated[bytes, Meta(max_length=512 * 1024)]
 _Digest = Annotated[bytes, Meta(max_length=32)]
@@ -56,32 +57,36 @@ Trouble = Literal[
     "began-anew",
     "words-differ",
 ]
-"""Why the table does not go on with a device, or with anybody."""
+"""The pairing server's reason for rejecting a device or aborting the pairing; "" means no error."""
 
 TROUBLE: dict[str, str] = {
-    "unreadable": "the first device cannot read this: are both the same version of Assent?",
-    "version": "the first device runs another version of Assent: install the same one on all devices",
-    "early": "the first device is not at the table yet: give the command again in a moment",
-    "expired": "this invitation has expired: give `assent start` again on the first device, which shows a new one",
-    "full": "all places are taken: if one of the devices there is not yours, say no on the others and begin anew",
-    "name": "there is a {who} already: take another name",
-    "unfit": "this device does not fit the others there (another network, or keys that stand there already)",
-    "other-plan": "the first device began anew: give `assent join` again here",
-    "began-anew": "{who} began anew after the devices had met: give `assent start` again on the first device, "
-    "then `assent join` on each other one; papers and passphrases stay good",
-    "words-differ": "at {who} the words differ: somebody may stand between the devices. No wallet was made, and "
-    "nothing can be lost. Tell the owners of the other devices, and begin anew with `assent start`",
+    "unreadable": "the first device cannot read this device's message; check that both run the same version of Assent",
+    "version": "the first device runs another version of Assent; install the same version on all devices",
+    "early": "the first device is not ready yet; run this command again in a moment",
+    "expired": "this invitation has expired; run `assent start` again on the first device to get a new one",
+    "full": "the pairing is full; if a device in it is not yours, type no on the others and start again",
+    "name": "the name {who} is taken; choose another",
+    "unfit": "this device cannot join: it is on another network, its keys are in use, or its name is not allowed",
+    "other-plan": "the first device restarted the pairing; run `assent join` again here",
+    "began-anew": (
+        "{who} restarted in the middle of the pairing; run `assent start` again on the first device, "
+        "then `assent join` on the others (seed phrases and passphrases stay valid)"
+    ),
+    "words-differ": (
+        "the pairing was rejected on {who}, so an attacker may be between the devices; no wallet was "
+        "made and no funds are at risk; tell the other owners, then run `assent start` again"
+    ),
 }
-"""What a device says of each: its own words."""
+"""The message that a device displays for each error code."""
 
 OVER = frozenset({"other-plan", "began-anew", "words-differ"})
-"""After these nothing comes of what was agreed."""
+"""The error codes that abort the pairing and void the approvals given so far."""
 
 assert set(TROUBLE) == set(get_args(Trouble)) - {""}
 
 
 class Said(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a device says each time; what it has not come to is empty."""
+    """A device's message to the pairing server. Fields of steps that it has not reached are empty."""
 
     version: int
     meeting: Bytes32
@@ -95,14 +100,17 @@ class Said(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The exact bytes, and the signature by the identity key that stands in the part."""
+    """An encoded device message, signed by the identity key in its public part."""
 
     said: bytes
     signature: Bytes64
 
 
 class Heard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the table answers: who is there and how many are wanted; then plan, openings, yeses, who wrote it down."""
+    """The pairing server's reply: the devices present and expected, then the plan and each device's progress.
+
+    `openings`, `yes` (the approvals) and `kept` (True once the plan is stored) are in the plan's device order.
+    """
 
     version: int
     trouble: Trouble
@@ -117,35 +125,38 @@ class Heard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 def approval_message(plan: bytes) -> bytes:
-    """What an owner's yes to a plan (its digest) signs; it goes to all devices, so no table can invent one."""
-    return _YES + plan
+    """Return the bytes that an owner signs to approve the plan with this digest.
+
+    Every device verifies every approval, so the server cannot forge one.
+    """
+    return _APPROVAL_DOMAIN + plan
 
 
 def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
-    """Whether this is the yes of an identity key to a plan (its digest)."""
-    return _is_genuine(identity, approval_message(plan), yes)
+    """Return True if `yes` is the signature with which `identity` approves the plan with this digest."""
+    return _verifies(identity, approval_message(plan), yes)
 
 
 def signed(said: Said, identity: Identity) -> bytes:
-    """The message of a device."""
+    """Encode and sign a device's message."""
     exact = encode(said)
-    return encode(Signed(exact, identity.sign(_SAID + exact)))
+    return encode(Signed(exact, identity.sign(_MESSAGE_DOMAIN + exact)))
 
 
 def read_said(message: bytes) -> tuple[Said, PublicPart]:
-    """What a device said, and its public part; ValueError unless it signed exactly this."""
+    """Decode a device's message and its public part. Raise ValueError if either is malformed or wrongly signed."""
     outer = decode(message, Signed)
     said = decode(outer.said, Said)
     try:
         part = read_public_part(said.part)
     except RosterError as error:
         raise ValueError(str(error)) from None
-    if not _is_genuine(part.identity, _SAID + outer.said, outer.signature):
-        raise ValueError("the signature is not the device's")
+    if not _verifies(part.identity, _MESSAGE_DOMAIN + outer.said, outer.signature):
+        raise ValueError("the message is not signed by the device's identity key")
     return said, part
 
 
-def _is_genuine(public: bytes, message: bytes, signature: bytes) -> bool:
+def _verifies(public: bytes, message: bytes, signature: bytes) -> bool:
     try:
         VerifyKey(public).verify(message, signature)
     except (BadSignatureError, ValueError):

@@ -1,7 +1,7 @@
-"""The table at which devices meet: messages in, its state out. It lives in a process of its own on the first device.
+"""The pairing server, which collects each device's messages and replies with the state of the pairing.
 
-It is trusted with nothing. What it could do by lying (another plan for one device, another opening) changes that
-device's words; by silence it can only keep the wallet from being made.
+It runs in its own process on the first device and is untrusted. If it sends one device a different plan or
+opening, that device's codes change. If it stays silent, it only prevents the wallet from being made.
 """
 
 from __future__ import annotations
@@ -21,29 +21,29 @@ from cluster.roster.roster import Roster, RosterError
 __all__ = ["Sitting", "PairingServer", "PairingServerRecord", "Wanted"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
-"""Makes the plan of the parts, in the order in which they came, and their commitments by seat."""
+"""Builds the plan from the public parts, in order of arrival, and the commitments, in the plan's device order."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """Who is to meet: how many nodes and people, and until when new ones are let in."""
+    """How many nodes and approvers the server expects, and until when it admits new devices."""
 
     host: bytes
-    """The first device (identity key): nobody sits before it does."""
+    """The first device's identity key. No other device is admitted before it."""
     beside: tuple[PublicPart, ...]
-    """Its other parties, which stand in the roster and sit at no table."""
+    """The first device's coordinator and client, which are in the roster but do not take part in the pairing."""
     nodes: int
     people: int
     ends_at_ms: int
 
     @property
     def devices(self) -> int:
-        """All who sit."""
+        """The number of devices that take part."""
         return self.nodes + self.people
 
 
 class Sitting(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What one device has said so far; `file` is its public part."""
+    """Everything that one device has sent so far. `file` is its encoded public part."""
 
     file: bytes
     commitment: Bytes32
@@ -53,7 +53,7 @@ class Sitting(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the table must not forget once an owner has said yes: some may have written the roster down already."""
+    """The server state that must survive a restart after the first approval, as a device may have stored the roster."""
 
     plan: bytes
     sitting: tuple[Sitting, ...]
@@ -61,7 +61,7 @@ class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_f
 
 @dataclass(slots=True)
 class PairingServer:
-    """One set-up; `make` makes the plan once all are there."""
+    """The server side of one pairing. It calls `make` to build the plan once all devices have joined."""
 
     meeting: bytes
     wanted: Wanted
@@ -70,114 +70,115 @@ class PairingServer:
     trouble: Trouble = ""
     who: str = ""
     _parts: dict[bytes, PublicPart] = field(default_factory=dict)
-    _sitting: dict[bytes, Sitting] = field(default_factory=dict)
+    _devices: dict[bytes, Sitting] = field(default_factory=dict)
     _order: tuple[bytes, ...] = ()
 
     @classmethod
     def again(cls, pairing: bytes, wanted: Wanted, make: PlanOf, kept: PairingServerRecord) -> PairingServer:
-        """The table as it was when it was last written down."""
-        table = cls(pairing, wanted, make, kept.plan)
-        for one in kept.sitting:
-            part = read_public_part(one.file)
-            table._parts[part.identity], table._sitting[part.identity] = part, one
-        table._order = _order_of(kept.plan)
-        return table
+        """Restore the server from its stored record."""
+        server = cls(pairing, wanted, make, kept.plan)
+        for device in kept.sitting:
+            part = read_public_part(device.file)
+            server._parts[part.identity], server._devices[part.identity] = part, device
+        server._order = _order_of(kept.plan)
+        return server
 
     @property
     def to_keep(self) -> PairingServerRecord | None:
-        """What is to be written down before the next answer leaves; None before the first yes."""
-        confirmed_by_user = any(one.yes for one in self._sitting.values())
-        return PairingServerRecord(self.plan, tuple(self._sitting.values())) if confirmed_by_user else None
+        """The record to store before the next reply is sent, or None before the first approval."""
+        has_approval = any(device.yes for device in self._devices.values())
+        return PairingServerRecord(self.plan, tuple(self._devices.values())) if has_approval else None
 
     @property
     def is_agreed(self) -> bool:
-        """Whether every owner said yes: from then on nobody can end it."""
-        return bool(self.plan) and all(one.yes for one in self._sitting.values())
+        """True if every owner has approved, after which the pairing cannot be aborted."""
+        return bool(self.plan) and all(device.yes for device in self._devices.values())
 
     @property
     def is_done(self) -> bool:
-        """Whether all have written roster and policy down."""
-        return bool(self.plan) and all(one.kept for one in self._sitting.values())
+        """True if every device has stored the roster and its policy."""
+        return bool(self.plan) and all(device.kept for device in self._devices.values())
 
     def receive(self, message: bytes, now_ms: int) -> bytes:
-        """Take one message; what is wrong with it is said, and changes nothing.
+        """Process a device's message and return the reply. An invalid message changes nothing and gets an error
+        code.
 
-        An empty one only asks who is there, before a device makes anything.
+        An empty message only asks which devices are present. A device sends one before it creates its keys.
         """
         if not message:
-            return self._answer(self._closed(now_ms))
+            return self._reply(self._admission_error(now_ms))
         try:
             said, part = read_said(message)
         except ValueError:
-            return self._answer("unreadable")
-        refused = self._take(said, part, now_ms)
-        return self._answer(refused, part.name, is_seated=True)
+            return self._reply("unreadable")
+        error = self._process(said, part, now_ms)
+        return self._reply(error, part.name, is_participant=True)
 
-    def _closed(self, now_ms: int) -> Trouble:
-        """Why nobody new is let in, if so."""
+    def _admission_error(self, now_ms: int) -> Trouble:
+        """Return the reason why no new device is admitted, or ""."""
         if self.plan or len(self._parts) == self.wanted.devices:
             return "full"
         return "expired" if now_ms >= self.wanted.ends_at_ms else ""
 
-    def _take(self, said: Said, part: PublicPart, now_ms: int) -> Trouble:
-        known = self._sitting.get(part.identity)
+    def _process(self, said: Said, part: PublicPart, now_ms: int) -> Trouble:
+        known = self._devices.get(part.identity)
         if said.version != JOINING_VERSION:
             return "version"
         if said.meeting != self.meeting:
             return "unreadable"
         if not self.plan:
-            return "other-plan" if said.plan else self._seat(known, said, part, now_ms)
+            return "other-plan" if said.plan else self._admit(known, said, part, now_ms)
         if known is None:
             return "full"
         if (known.file, known.commitment) != (said.part, said.commitment):
-            return self._end("began-anew", part)
+            return self._abort("began-anew", part)
         if said.plan and said.plan != plan_digest(self.plan):
             return "other-plan"
-        return self._end("words-differ", part) if said.refuses else self._add(known, said, part)
+        return self._abort("words-differ", part) if said.refuses else self._merge(known, said, part)
 
-    def _seat(self, known: Sitting | None, said: Said, part: PublicPart, now_ms: int) -> Trouble:
-        """Give a device its place, or the same one again; the plan is made when the last has come."""
-        refused = self._closed(now_ms) if known is None else ""
-        if not refused and (known is None or known.file != said.part):
-            refused = self._unfit(part)
-        if refused:
-            return refused
+    def _admit(self, known: Sitting | None, said: Said, part: PublicPart, now_ms: int) -> Trouble:
+        """Admit a device or update its commitment, and build the plan once the last device has joined."""
+        error = self._admission_error(now_ms) if known is None else ""
+        if not error and (known is None or known.file != said.part):
+            error = self._conflict(part)
+        if error:
+            return error
         self._parts[part.identity] = part
-        self._sitting[part.identity] = Sitting(said.part, said.commitment)
+        self._devices[part.identity] = Sitting(said.part, said.commitment)
         if len(self._parts) == self.wanted.devices:
             parts = tuple(self._parts.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
-            by_seat = [self._sitting[seat.identity].commitment for seat in seats_of(roster)]
-            self.plan = encode(self.make(parts, by_seat))
+            commitments = [self._devices[seat.identity].commitment for seat in seats_of(roster)]
+            self.plan = encode(self.make(parts, commitments))
             self._order = _order_of(self.plan)
         return ""
 
-    def _unfit(self, part: PublicPart) -> Trouble:
-        """Why a device cannot sit with those who are here."""
+    def _conflict(self, part: PublicPart) -> Trouble:
+        """Return the reason why this device cannot join the devices already present, or ""."""
         if part.identity != self.wanted.host and self.wanted.host not in self._parts:
             return "early"
-        sitting = [one for one in self._parts.values() if one.identity != part.identity]
-        places = {"node": self.wanted.nodes, "person": self.wanted.people}.get(part.role, 0)
-        if sum(one.role == part.role for one in sitting) >= places:
+        joined = [other for other in self._parts.values() if other.identity != part.identity]
+        capacity = {"node": self.wanted.nodes, "person": self.wanted.people}.get(part.role, 0)
+        if sum(other.role == part.role for other in joined) >= capacity:
             return "full"
-        others = (*sitting, *self.wanted.beside)
-        if part.name in {one.name for one in others}:
+        others = (*joined, *self.wanted.beside)
+        if part.name in {other.name for other in others}:
             return "name"
         if could_be_words(part.name) or (part.role == "node" and part.roles != (part.name,)):
-            return "unfit"  # no device takes a plan with it
+            return "unfit"  # every device would reject a plan that includes it
         try:
             roster_of((*others, part), bytes(32))
         except RosterError:
             return "unfit"
         return ""
 
-    def _add(self, known: Sitting, said: Said, part: PublicPart) -> Trouble:
-        """Add what is new to what was said before; an older message takes nothing back."""
+    def _merge(self, known: Sitting, said: Said, part: PublicPart) -> Trouble:
+        """Merge a message into the device's state. A replayed older message removes nothing."""
         if said.opening and commitment(part.identity, said.opening) != known.commitment:
             return "unreadable"
         if said.yes and not is_approval(part.identity, plan_digest(self.plan), said.yes):
             return "unreadable"
-        self._sitting[part.identity] = Sitting(
+        self._devices[part.identity] = Sitting(
             known.file,
             known.commitment,
             said.opening or known.opening,
@@ -186,17 +187,17 @@ class PairingServer:
         )
         return ""
 
-    def _end(self, trouble: Trouble, part: PublicPart) -> Trouble:
-        """All hear of this from now on, unless every owner has said yes: then somebody may have acted on it."""
+    def _abort(self, trouble: Trouble, part: PublicPart) -> Trouble:
+        """Abort the pairing for all devices, unless every owner has approved and a device may have acted on that."""
         if not self.is_agreed and not self.trouble:
             self.trouble, self.who = trouble, part.name
         return trouble
 
-    def _answer(self, refused: Trouble, who: str = "", *, is_seated: bool = False) -> bytes:
-        trouble = self.trouble or refused
-        shows = is_seated and not trouble and bool(self.plan)
-        seats = [self._sitting[identity] for identity in self._order] if shows else []
-        openings = tuple(one.opening for one in seats)
+    def _reply(self, error: Trouble, who: str = "", *, is_participant: bool = False) -> bytes:
+        trouble = self.trouble or error
+        sends_plan = is_participant and not trouble and bool(self.plan)
+        devices = [self._devices[identity] for identity in self._order] if sends_plan else []
+        openings = tuple(device.opening for device in devices)
         return encode(
             Heard(
                 JOINING_VERSION,
@@ -205,14 +206,14 @@ class PairingServer:
                 self.wanted.beside[0].network,
                 self.wanted.devices,
                 tuple(part.name for part in self._parts.values()),
-                self.plan if shows else b"",
+                self.plan if sends_plan else b"",
                 openings if all(openings) else (),
-                tuple(one.yes for one in seats),
-                tuple(one.kept for one in seats),
+                tuple(device.yes for device in devices),
+                tuple(device.kept for device in devices),
             )
         )
 
 
 def _order_of(plan: bytes) -> tuple[bytes, ...]:
-    """The seats of a plan, by identity key."""
+    """Return the identity keys of an encoded plan's devices, in order."""
     return tuple(seat.identity for seat in seats_of(decode(decode(plan, Plan).roster, Roster)))

@@ -1,4 +1,4 @@
-"""One device's side of the meeting; the same for the first device and for those that join."""
+"""The messages and checks of one device in a pairing, whether it is the first device or joins it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ __all__ = ["Agreed", "Me", "PairingOver", "NameTaken", "Participant", "read_hear
 
 
 class PairingOver(Refused):
-    """Nothing comes of this meeting: all begin anew; where the words differed, with a new invitation."""
+    """The pairing was aborted and must be restarted, with a new invitation if an owner rejected it."""
 
     def __init__(self, text: str, code: str) -> None:
         super().__init__(text)
@@ -35,7 +35,7 @@ class PairingOver(Refused):
 
 
 class NameTaken(Refused):
-    """Another device sat down under this name first; `names` are those of all who sit there."""
+    """Another device joined under this name first. `names` lists the names in use."""
 
     def __init__(self, text: str, names: tuple[str, ...]) -> None:
         super().__init__(text)
@@ -44,7 +44,7 @@ class NameTaken(Refused):
 
 @dataclass(frozen=True, slots=True)
 class Me:
-    """Who sits here: the public part, the file that stands for it, and the key that signs."""
+    """This device's public part, its signed encoding (`file`) and its identity key."""
 
     part: PublicPart
     file: bytes
@@ -52,7 +52,7 @@ class Me:
 
 
 class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a device writes down before its owner's yes leaves: an interruption then costs nothing."""
+    """The owner's approval and the plan that it covers. It is stored before it is sent, so a restart can resume."""
 
     commitment: Bytes32
     wanted: int
@@ -62,13 +62,13 @@ class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class Participant:
-    """What one device has committed to, seen and said; its opening leaves for one plan, and is stored nowhere."""
+    """One device's view of a pairing. It reveals its opening for one plan only, and never stores the opening."""
 
     meeting: bytes
     me: Me
     profile_of: ProfileOf
     opening: bytes = field(repr=False)
-    """32 random bytes; b"" where the owner's yes was given before an interruption."""
+    """32 random bytes, or b"" when resuming after the owner's approval."""
     commitment: bytes = b""
     read: Read | None = None
     words: Words | None = None
@@ -77,20 +77,20 @@ class Participant:
     refuses: bool = False
     kept: bool = False
     begun: PairingSetup | None = None
-    """What the first device asked for; None at those that join."""
+    """The wallet that the owner requested, on the first device; None on the others."""
 
     def __post_init__(self) -> None:
-        """Commit to the opening, unless that was done."""
+        """Compute the commitment to the opening, unless one was given."""
         self.commitment = self.commitment or commitment(self.me.part.identity, self.opening)
 
     @classmethod
     def again(cls, pairing: bytes, me: Me, profile_of: ProfileOf, agreed: Agreed) -> Participant:
-        """The seat of a device whose owner's yes is on disk: it only waits for the others'."""
+        """Restore a participant from its stored approval. It only has to collect the other approvals."""
         read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
-        """All that there is to say now; the opening is in it once there is a plan."""
+        """Return the next signed message for the server. It reveals the opening once a plan has been received."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = Said(
             JOINING_VERSION,
@@ -106,10 +106,13 @@ class Participant:
         return signed(said, self.me.identity)
 
     def receive(self, answer: bytes) -> None:
-        """Take the table's state; Refused when it does not go on with us, Misbehaviour when it lies."""
+        """Process the server's reply. Raise Refused if it reports an error, or Misbehaviour if it is inconsistent."""
         heard = read_heard(answer)
         if self.heard is not None and heard.wanted != self.heard.wanted:
-            raise Misbehaviour("the first device changed how many devices are to meet")
+            raise Misbehaviour(
+                "the first device changed the number of devices during the pairing",
+                code="device-count-changed",
+            )
         self.heard = heard
         if not heard.plan:
             return
@@ -118,30 +121,32 @@ class Participant:
             if self.begun is not None:
                 self.begun.check(read)
             self.read = read
-            return  # ours is not out, so nobody can have all openings yet
+            return  # this device has not revealed its opening, so the server cannot have all openings yet
         if heard.plan != self.read.exact:
-            raise Misbehaviour("the first device changed the plan after this device had seen it")
+            raise Misbehaviour(
+                "the first device changed the plan after this device had received it", code="plan-changed"
+            )
         if self.words is None and self.opening and heard.openings:
             self.words = match_words(self.read, heard.openings)
 
-    # What the owner says.
+    # Confirmation codes and approvals.
 
     @property
     def own(self) -> tuple[str, ...]:
-        """The words that this screen alone shows."""
+        """The confirmation code that only this device displays."""
         assert self.read is not None
         assert self.words is not None
         return self.words.own[self.read.place]
 
     @property
     def asked(self) -> tuple[tuple[str, tuple[str, ...]], ...]:
-        """Whose own words this device's owner must type, and what they are."""
+        """The name and confirmation code of each device whose code this owner must type."""
         assert self.read is not None
         assert self.words is not None
-        return tuple((self.read.seats[at].name, self.words.own[at]) for at in self.read.asked)
+        return tuple((self.read.seats[index].name, self.words.own[index]) for index in self.read.asked)
 
     def agree(self) -> Agreed:
-        """The owner typed the right words: what is to be written down before `say` says so."""
+        """Sign the owner's approval, and return the record to store before `send` includes the approval."""
         assert self.read is not None
         assert self.heard is not None
         self.yes = self.me.identity.sign(approval_message(self.read.digest))
@@ -149,20 +154,20 @@ class Participant:
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """Whose yes to this very plan is not here yet, signed by the key that stands in it."""
+        """The names of the devices whose valid approval of this plan has not arrived."""
         if self.read is None:
             return ("everybody",)
         yes = () if self.heard is None else self.heard.yes
-        given = (*yes, *(b"" for _ in self.read.seats))
+        approvals = (*yes, *(b"" for _ in self.read.seats))
         return tuple(
             seat.name
-            for seat, one in zip(self.read.seats, given, strict=False)
-            if not is_approval(seat.identity, self.read.digest, one)
+            for seat, approval in zip(self.read.seats, approvals, strict=False)
+            if not is_approval(seat.identity, self.read.digest, approval)
         )
 
     @property
     def awaited(self) -> tuple[str, ...]:
-        """Who has not written the plan down yet, by the table's word."""
+        """The names of the devices that, according to the server, have not stored the plan yet."""
         if self.read is None or self.heard is None or len(self.heard.kept) != len(self.read.seats):
             return ("everybody",)
         return tuple(
@@ -171,12 +176,13 @@ class Participant:
 
 
 def read_heard(answer: bytes) -> Heard:
-    """What the table says; PeerError when it cannot be read, Refused, in our own words, when it turns us away."""
+    """Decode the server's reply. Raise PeerError if it is unreadable, or Refused if it carries an error code."""
     try:
         heard = decode(answer, Heard)
     except ValueError:
         raise PeerError(
-            "the first device says something that cannot be read: install the same version of Assent on both"
+            "cannot read the first device's reply; install the same version of Assent on both devices",
+            code="unreadable-reply",
         ) from None
     if heard.version != JOINING_VERSION:
         raise PeerError(TROUBLE["version"])

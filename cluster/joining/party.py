@@ -1,4 +1,4 @@
-"""The public part of a party, made from its seed."""
+"""Derive a party's public part from its seed."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ def part_of(
     listen: str = "",
     person: str = "",
 ) -> PublicPart:
-    """The public part of a party with this seed; `roles` are a node's one or a person's, `person` a client's."""
+    """Return the public part of the party with this seed.
+
+    `roles` are the policy roles of a node or approver. `person` names the approver who owns a client.
+    """
     keys = seed.keys(network)
     indexes = range(HOST_KEYS if role == "node" else 0)
     return PublicPart(

@@ -1,8 +1,10 @@
-"""What the words cover: the plan, and the openings that nobody knew when the plan was made.
+"""The plan that owners approve, its validation, and the codes that prove that all devices received the same
+plan.
 
-Each device first commits to 32 random bytes, then sees the plan, then opens them, once for each command that a person
-gives. Who stands between the devices must have chosen all plans before the last honest device opens, so there is one
-guess a command: 1 in 2^33 against owners who compare the common words, 1 in 2^22 against those who only type.
+Each device commits to 32 random bytes (its opening), receives the plan, and then reveals the opening, once per
+command run. A man in the middle must fix all plans before the last honest device reveals, which gives one guess
+per run. It succeeds with probability 2^-33 if the owners compare the common words, and 2^-22 if they only type
+the codes.
 """
 
 from __future__ import annotations
@@ -40,20 +42,20 @@ __all__ = [
 
 PLAN_VERSION = 1
 ONE_OWNER = "solo"
-"""The one set-up in which all devices are the same person's; in any other, two other screens are looked at."""
+"""The set-up in which one person owns all devices. In other set-ups, each owner types the codes of two devices."""
 
 LEAST_THRESHOLD = 2
-"""A wallet that one device alone could empty is not made here."""
+"""The lowest threshold that pairing accepts, so that no single device can spend."""
 
 COMMON, OWN = 3, 2
-"""How many words every screen shows, and how many only one does; eleven bits each."""
+"""The number of words common to all devices, and in each device's confirmation code. A word encodes 11 bits."""
 
 ProfileOf = Callable[[str], Profile]
-"""Reads the text of a policy; ValueError when it does not load."""
+"""Parses a policy's text, and raises ValueError if it is invalid."""
 
 
 class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """All that the owners agree to at once, as exact bytes: `policies` by node, `commitments` by seat."""
+    """Everything that the owners approve. `policies` has one entry per node, `commitments` one per device."""
 
     version: int
     set_up: Name
@@ -65,7 +67,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """A plan that makes sense, as one device sees it."""
+    """A validated plan, decoded for one of its devices."""
 
     exact: bytes
     digest: bytes
@@ -74,44 +76,44 @@ class Read:
     charter: Charter
     profiles: tuple[Profile, ...]
     place: int
-    """Which of the seats is this device's."""
+    """This device's index in `seats`."""
 
     @property
     def seats(self) -> tuple[Entry, ...]:
-        """Who sits at the table: the nodes, then the people."""
+        """The devices in the pairing: the nodes, then the approvers."""
         return seats_of(self.roster)
 
     @property
     def wallet(self) -> bytes:
-        """By what the nodes will name the wallet when they ask for this owner's yes."""
+        """The charter's digest, by which nodes identify the proposed wallet."""
         return digest(self.plan.charter)
 
     @property
     def asked(self) -> tuple[int, ...]:
-        """At whose screens this owner looks: the next seat's, all around; the next two where owners differ."""
+        """The indexes of the devices whose codes this owner types: the next one, or the next two if owners differ."""
         count = 1 if self.plan.set_up == ONE_OWNER or len(self.seats) == 2 else 2
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
 
 def seats_of(roster: Roster) -> tuple[Entry, ...]:
-    """Who sits at the table: the nodes, then the people."""
+    """Return the devices that take part in a pairing: the nodes, then the approvers."""
     return (*roster.nodes, *roster.people)
 
 
 def commitment(identity: bytes, opening: bytes) -> bytes:
-    """What a device shows before the plan, and cannot change afterwards; both are 32 bytes."""
+    """Return the hash that binds a device to its 32-byte opening before it sees the plan."""
     return tagged_hash("assent/joining/commitment", identity + opening)
 
 
 def plan_digest(exact: bytes) -> bytes:
-    """By which an opening and a yes name their plan (its exact bytes)."""
+    """Return the digest of an encoded plan, by which openings and approvals refer to it."""
     return tagged_hash("assent/joining/plan", exact)
 
 
 def read_plan(
     exact: bytes, part: PublicPart, own_commitment: bytes, wanted: int, profile_of: ProfileOf
 ) -> Read:
-    """Check a plan before anything is opened for it; Misbehaviour when it is not what this device joined."""
+    """Decode and validate a plan before the opening is revealed. Raise Misbehaviour if it is unacceptable."""
     try:
         plan = decode(exact, Plan)
         roster, charter = decode(plan.roster, Roster), decode(plan.charter, Charter)
@@ -122,69 +124,72 @@ def read_plan(
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
-        place = [seat.identity for seat in seats_of(roster)].index(part.identity)
-        if plan.commitments[place] != own_commitment:
-            raise ValueError("this device did not commit to what stands there")
-    except ValueError as wrong:
-        raise Misbehaviour(f"the plan of the first device is not taken: {wrong}") from None
-    return Read(exact, plan_digest(exact), plan, roster, charter, profiles, place)
+        index = [seat.identity for seat in seats_of(roster)].index(part.identity)
+        if plan.commitments[index] != own_commitment:
+            raise ValueError("it lists a commitment that this device did not make")
+    except ValueError as error:
+        raise Misbehaviour(f"the first device sent an invalid plan: {error}", code="invalid-plan") from None
+    return Read(exact, plan_digest(exact), plan, roster, charter, profiles, index)
 
 
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
-    """ValueError for anything that no screen would name, or that only the long way takes."""
-    seats = len(roster.nodes) + len(roster.people)
+    """Raise ValueError if the plan contains anything that the summary would not show, or that needs manual set-up."""
+    devices = len(roster.nodes) + len(roster.people)
     if plan.version != PLAN_VERSION:
-        raise ValueError(f"its version is {plan.version}, and this program knows {PLAN_VERSION}")
-    if seats < 2 or seats != wanted:
-        raise ValueError(f"it is for {seats} devices, and {wanted} were to meet")
-    if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), seats):
-        raise ValueError("a policy or a commitment is missing, or one too many")
+        raise ValueError(f"it has version {plan.version}, expected {PLAN_VERSION}")
+    if devices < 2 or devices != wanted:
+        raise ValueError(f"it is for {devices} devices, expected {wanted}")
+    if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
+        raise ValueError("it has the wrong number of policies or commitments")
     if (len(roster.coordinators), len(roster.clients)) != (1, 1) or roster.epoch != 1:
-        raise ValueError("it has parties that no screen would name")
+        raise ValueError("its roster has parties that the summary would not show")
     if roster.clients[0].person or any(node.role != node.name for node in roster.nodes):
-        # Policies go by roles, and never count the yes of a person whose own device asks.
-        raise ValueError("it gives somebody a role that no screen would name")
+        # Policies refer to roles, and never count the approval of a person whose own client made the request.
+        raise ValueError("it assigns a role that the summary would not show")
     if any(could_be_words(seat.name) for seat in seats_of(roster)):
-        raise ValueError("the name of a device could be taken for words that a screen shows")
+        raise ValueError("a device's name could be mistaken for a confirmation code")
     if [member.identity for member in charter.members] != [node.identity for node in roster.nodes]:
         raise ValueError("not every device is a member of the wallet")
     if (charter.scheme, charter.index) != (FROST_SCHEME, 0):
-        raise ValueError("the wallet is of another kind")
+        raise ValueError("the wallet has an unexpected signature scheme or key index")
     if charter.outsiders or charter.leaves or charter.favourite:
-        raise ValueError("there is another way to spend from the wallet")
+        raise ValueError("the wallet has an additional way to spend")
     if charter.t < LEAST_THRESHOLD:
         raise ValueError("one device alone could spend")
 
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """What the screens show: `common` on all of them, and of `own`, by seat, each its own."""
+    """The words to compare: `common` is displayed on all devices, and `own` has each device's confirmation code."""
 
     common: tuple[str, ...]
     own: tuple[tuple[str, ...], ...]
 
 
 def could_be_words(name: str) -> bool:
-    """Whether somebody could read a name for the own words of a screen, on which it stands behind them.
+    """Return True if a device name could be mistaken for a confirmation code.
 
-    A liar knows the words that another screen expects, and four letters of each are enough.
+    An attacker knows which code another device expects, and could have it displayed as a name. The first four
+    characters of each word are enough.
     """
-    known = {word[:4] for word in Mnemonic("english").wordlist}
-    return sum(part[:4] in known for part in name.split("-")) >= OWN
+    prefixes = {word[:4] for word in Mnemonic("english").wordlist}
+    return sum(part[:4] in prefixes for part in name.split("-")) >= OWN
 
 
 def match_words(read: Read, openings: Sequence[bytes]) -> Words:
-    """The words of a plan and its openings; Misbehaviour when an opening is not what was committed to."""
+    """Derive the words to compare. Raise Misbehaviour if an opening is missing or does not match its commitment."""
     if len(openings) != len(read.seats):
-        raise Misbehaviour("the first device left out an opening")
-    for seat, made, opened in zip(read.seats, read.plan.commitments, openings, strict=True):
-        if len(opened) != 32 or commitment(seat.identity, opened) != made:
-            raise Misbehaviour(f"{seat.name} opened something else than it had committed to")
+        raise Misbehaviour("the first device omitted a device's opening", code="opening-missing")
+    for seat, committed, opening in zip(read.seats, read.plan.commitments, openings, strict=True):
+        if len(opening) != 32 or commitment(seat.identity, opening) != committed:
+            raise Misbehaviour(
+                f"the opening of {seat.name} does not match its commitment", code="opening-mismatch"
+            )
     secret = tagged_hash("assent/joining/words", read.digest + b"".join(openings))
     return Words(_words(secret, COMMON), tuple(_words(secret + seat.identity, OWN) for seat in read.seats))
 
 
-def _words(about: bytes, count: int) -> tuple[str, ...]:
-    bits = int.from_bytes(tagged_hash("assent/joining/word", about), "big")
-    known = Mnemonic("english").wordlist
-    return tuple(known[bits >> 11 * place & 2047] for place in range(count))
+def _words(seed: bytes, count: int) -> tuple[str, ...]:
+    bits = int.from_bytes(tagged_hash("assent/joining/word", seed), "big")
+    wordlist = Mnemonic("english").wordlist
+    return tuple(wordlist[bits >> 11 * position & 2047] for position in range(count))

@@ -1,4 +1,4 @@
-"""From the devices that came to the plan that is put before them: roster, charter, and each node's ready policy."""
+"""Build the plan for the devices that joined: the roster, the charter and each node's built-in policy."""
 
 from __future__ import annotations
 
@@ -32,37 +32,38 @@ SET_UPS: Mapping[str, tuple[str, str]] = {
     "company": ("company", "company"),
     "shop": ("solo", "shop"),
 }
-"""The ready profile of each device, and that of the one which comes last, where three or more come."""
+"""For each set-up, the built-in policy of most nodes, and of the last node to join if there are three or more."""
 
 _DRAWER = "drawer"
 
 COMPANY = "company"
-"""The set-up in which people with devices of their own decide too."""
+"""The set-up in which approvers with their own devices also decide on payments."""
 
 TREASURER = "treasurer"
-"""The role that they hold."""
+"""The policy role of those approvers."""
 
 LEAST_TREASURERS = 2
-"""So many must say yes."""
+"""The number of treasurers that the company policy requires to approve."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What the first device's owner asked for."""
+    """The wallet that the first device's owner requested."""
 
     set_up: str
     wallet: str
     threshold: int
     offline: tuple[str, ...] = ()
-    """The devices without network, by name."""
+    """The names of the air-gapped signers."""
 
 
 @dataclass(frozen=True, slots=True)
 class PairingSetup:
-    """What the first device knows of the plan before it sees one: the wish, how many come, and its other parties.
+    """What the first device expects of the plan: the requested wallet, the device counts and its own other
+    parties.
 
-    Strangers reach the process that makes the plan. One that gave all devices the same wrong plan would show in no
-    words, and no other device could know better.
+    Unauthenticated peers can reach the process that builds the plan. If it sent the same wrong plan to all
+    devices, the codes would match, and only the first device could notice.
     """
 
     wish: Wish
@@ -70,21 +71,28 @@ class PairingSetup:
     people: int
     beside: tuple[PublicPart, ...]
     profiles: Mapping[str, str]
-    """The texts of the ready profiles, by name."""
+    """The text of each built-in policy, by name."""
 
     def check(self, read: Read) -> None:
-        """Misbehaviour unless the plan is for the wallet that was asked for here, with this device's own parties."""
-        made = Wish(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
-        if (made, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
-            raise Misbehaviour("the plan is not taken: this device asked for another wallet")
-        policies = (_policies(made, node.name, read.roster, self.profiles) for node in read.roster.nodes)
+        """Raise Misbehaviour unless the plan has the requested wallet and policies, and this device's own parties."""
+        planned = Wish(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
+        if (planned, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
+            raise Misbehaviour(
+                "the plan is for a different wallet than this device requested", code="plan-other-wallet"
+            )
+        policies = (_policies(planned, node.name, read.roster, self.profiles) for node in read.roster.nodes)
         if read.plan.policies not in policies:
-            raise Misbehaviour("the plan is not taken: it has other policies than this device gives")
+            raise Misbehaviour(
+                "the plan has other policies than the built-in ones for this set-up",
+                code="plan-other-policies",
+            )
         try:
             for part in self.beside:
                 own_entry(read.roster, part)
-        except RosterError as wrong:
-            raise Misbehaviour(f"the plan is not taken: {wrong}") from None
+        except RosterError as error:
+            raise Misbehaviour(
+                f"the plan misstates this device's coordinator or client: {error}", code="plan-other-parties"
+            ) from None
 
 
 def make_plan(
@@ -97,13 +105,13 @@ def make_plan(
     cluster_id: bytes,
     wallet_id: bytes,
 ) -> Plan:
-    """The plan for these devices.
+    """Return the plan for these devices.
 
     Args:
-        parts: who sits at the table, in the order in which they came.
+        parts: the devices' public parts, in order of arrival.
         beside: the first device's coordinator and client.
-        commitments: by seat: the nodes by name, then the people.
-        profiles: the texts of the ready profiles, by name.
+        commitments: one per device: the nodes sorted by name, then the approvers.
+        profiles: the text of each built-in policy, by name.
         cluster_id: 32 random bytes.
         wallet_id: 32 random bytes.
     """
@@ -115,7 +123,7 @@ def make_plan(
 
 
 def _policies(wish: Wish, latest: str, roster: Roster, profiles: Mapping[str, str]) -> tuple[str, ...]:
-    """The policy of each node, if this one came last; the one that needs no clock goes to those that are offline."""
+    """Return each node's policy, given that `latest` joined last. Air-gapped signers get one that needs no clock."""
     each, last = SET_UPS[wish.set_up]
     has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
     kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
@@ -125,7 +133,7 @@ def _policies(wish: Wish, latest: str, roster: Roster, profiles: Mapping[str, st
 
 
 def _charter(wish: Wish, roster: Roster, wallet_id: bytes) -> Charter:
-    """Any so many of all nodes, and no other way to spend."""
+    """Return the charter of a threshold wallet of all nodes, with no other way to spend."""
     return Charter(
         version=ROSTER_VERSION,
         network=roster.network,
@@ -144,7 +152,7 @@ def _charter(wish: Wish, roster: Roster, wallet_id: bytes) -> Charter:
 
 
 def ready_policy(profile: str, name: str, roster: Roster) -> str:
-    """A ready profile for this node: its name, network and neighbours in it, and the golden cases left out."""
+    """Adapt a built-in policy to a node: fill in its name, network and peers, and drop the test cases."""
     text = profile.partition("\ntests:\n")[0].rstrip() + "\n"
     text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
     text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
@@ -153,8 +161,8 @@ def ready_policy(profile: str, name: str, roster: Roster) -> str:
 
 
 def is_ready(set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]) -> bool:
-    """Whether a node's policy is one that this very program gives to a device of this set-up."""
+    """Return True if `text` is a built-in policy that this program would give the node in this set-up."""
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
-        return False  # nobody could say the yes that it waits for
+        return False  # there are too few treasurers to approve a payment
     return text in {ready_policy(profiles[kind], node.name, roster) for kind in SET_UPS.get(set_up, ())}

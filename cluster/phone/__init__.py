@@ -1,1 +1,1 @@
-"""A phone as a device of the cluster: its seat at the joining table, its running node or person, its journal."""
+"""A phone as a device of the cluster: pairing, its node or approver, and its storage."""

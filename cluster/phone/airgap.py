@@ -1,6 +1,6 @@
-"""The phone goes to the safe: it keeps a bundle and its answer in the journal, so both outlast a lock.
+"""Carry bundles to an air-gapped signer and back. Bundles and answers are stored, so they survive a lock.
 
-Imported at the first trip only, as a waiting phone has no memory to spare.
+This module is imported on first use, to save memory on an idle phone.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ Facts = dict[str, object]
 
 
 class RoundTripRecord(Struct, array_like=True, frozen=True):
-    """The bundle, the answer once it is taken, and what the coordinator last said to that answer."""
+    """A bundle, the signer's answer once it is scanned, and the coordinator's last reply to that answer."""
 
     bundle: SignedMessage
     answer: SignedMessage | None = None
@@ -43,118 +43,132 @@ class RoundTripRecord(Struct, array_like=True, frozen=True):
 
 
 class Carrying:
-    """The trips of a running phone, each under its request's id in hex."""
+    """A running phone's round trips to air-gapped signers, keyed by request id in hex."""
 
     def __init__(self, node: PhoneNode, journal: Journal, world: World) -> None:
         self._node, self._roster, self._journal, self._world = node, node.roster, journal, world
-        self._turn = asyncio.Lock()  # a node's courier has one errand at a time
+        self._lock = asyncio.Lock()  # the node handles one bundle request at a time
         self._collector = Collector()
-        self._shown: dict[tuple[str, str, int], Series] = {}
+        self._frames: dict[tuple[str, str, int], Series] = {}
 
     async def export(self, request: str, to: str) -> Facts:
-        """Fetch and keep the bundle; or say `which` devices it could be for."""
-        nodes = tuple(one.identity for one in self._roster.nodes if one.name == to)
-        told = await self._ask(BundleAsk(nodes, request))
-        if told.outcome is Outcome.WHICH_NODE:
-            others = set(told.nodes) - {self._node.identity.public}
-            return {"which": [one.name for one in self._roster.nodes if one.identity in others]}
-        if told.outcome is Outcome.FINAL:
-            raise UsageError("the online devices have just signed it: no trip is needed")
-        if told.bundle is None:
-            raise trouble(told, self._roster, is_import=False)
+        """Fetch and store the bundle for the signer named `to`. If that is ambiguous, return the candidates as
+        `which`.
+        """
+        nodes = tuple(node.identity for node in self._roster.nodes if node.name == to)
+        reply = await self._ask(BundleAsk(nodes, request))
+        if reply.outcome is Outcome.WHICH_NODE:
+            others = set(reply.nodes) - {self._node.identity.public}
+            return {"which": [node.name for node in self._roster.nodes if node.identity in others]}
+        if reply.outcome is Outcome.FINAL:
+            raise UsageError(
+                "the online devices have just signed this request, so no round trip is needed",
+                code="already-signed",
+            )
+        if reply.bundle is None:
+            raise trouble(reply, self._roster, is_import=False)
         with refusing():
-            header, _, _ = read_bundle(told.bundle, self._roster, next(iter(nodes), None))
+            header, _, _ = read_bundle(reply.bundle, self._roster, next(iter(nodes), None))
         if header.request_id.hex() != request:
-            raise Misbehaviour("the coordinator gave another bundle than was asked for")
-        self._read(told.bundle)
-        await self._keep(request, RoundTripRecord(told.bundle))
+            raise Misbehaviour("the coordinator sent the bundle of a different request", code="wrong-bundle")
+        self._read(reply.bundle)
+        await self._store(request, RoundTripRecord(reply.bundle))
         return {}
 
     async def round_trip(self, request: str) -> Facts:
-        """What the owner takes along, and how far the trip has come."""
-        kept = self._kept(request)
-        brought, told = self._read(kept.bundle), kept.told
+        """Return the bundle to carry and the state of its round trip."""
+        record = self._stored(request)
+        brought, reply = self._read(record.bundle), record.told
         header, name_of = brought.header, self._roster.name_of
         return {
             "to": name_of(header.addressee),
-            "file": wrap(There(kept.bundle)).hex(),
+            "file": wrap(There(record.bundle)).hex(),
             "match_words": request_words(header.request_id),
             "good_until_ms": header.expires_at_ms,
-            "approved": sorted(name_of(node) for node, one in brought.reserved.items() if one.entry),
-            "outcome": told.outcome.value if told else "held" if kept.answer else "",
-            "who": names(told, self._roster) if told else "",
+            "approved": sorted(
+                name_of(node) for node, reservation in brought.reserved.items() if reservation.entry
+            ),
+            "outcome": reply.outcome.value if reply else "held" if record.answer else "",
+            "who": names(reply, self._roster) if reply else "",
         }
 
     async def frame(self, request: str, form: str, version: int, step: int) -> Facts:
-        """One code of the animation, and how many a reader needs; 0 where they would be too many."""
+        """Return one QR frame and the number of frames that a scanner needs. The count is 0 if there would be
+        too many.
+        """
         key = request, form, version
-        if key not in self._shown:
+        if key not in self._frames:
             with suppress(TooManyFrames):
-                self._shown = {key: series(wrap(There(self._kept(request).bundle)), form, version)}
-        shown = self._shown.get(key)
-        if shown is None:
+                self._frames = {key: series(wrap(There(self._stored(request).bundle)), form, version)}
+        frames = self._frames.get(key)
+        if frames is None:
             return {"count": 0}
-        # Another mask in each round: a frame that a camera cannot read looks different the next time.
-        rows = modules(shown.frame(step), version, mask=(2 + step // shown.count) % 8)
-        return {"count": shown.count, "rows": ["".join(map(str, row)) for row in rows]}
+        # Change the mask in each cycle, so that a frame that the camera cannot read looks different next time.
+        rows = modules(frames.frame(step), version, mask=(2 + step // frames.count) % 8)
+        return {"count": frames.count, "rows": ["".join(map(str, row)) for row in rows]}
 
     async def take(self, request: str, data: bytes, *, is_first: bool, is_all: bool) -> Facts:
-        """Take a file, a text or one more frame; a whole answer is checked and kept."""
+        """Add a file, pasted text or QR frame of the answer. Verify and store the answer once it is complete."""
         if is_first:
             self._collector = Collector()
         progress = self._collector.add(data)
         if is_all or progress.is_complete:
             answer = self._answer(request, self._collector.bundle())
-            await self._keep(request, RoundTripRecord(self._kept(request).bundle, answer))
+            await self._store(request, RoundTripRecord(self._stored(request).bundle, answer))
         return {"have": progress.have, "needed": progress.needed}
 
     async def hand_in(self, request: str) -> Facts:
-        """Give the answer to the coordinator, and keep its word. The same answer again does no harm."""
-        kept = self._kept(request)
-        if kept.answer is None:
-            raise StateError("this phone holds no answer yet")
-        told = await self._ask(BundleAsk(answer=kept.answer))
-        if self._kept(request) == kept:  # the owner may have begun anew meanwhile
-            await self._keep(request, replace(kept, told=BundleTold(told.outcome, told.nodes)))
+        """Submit the answer to the coordinator and store its reply. Submitting twice is harmless."""
+        record = self._stored(request)
+        if record.answer is None:
+            raise StateError("this phone has no answer to submit; scan the air-gapped signer's answer first")
+        reply = await self._ask(BundleAsk(answer=record.answer))
+        if self._stored(request) == record:  # the owner may have restarted the round trip meanwhile
+            await self._store(request, replace(record, told=BundleTold(reply.outcome, reply.nodes)))
         return {}
 
     async def forget(self, request: str) -> Facts:
-        """Drop bundle and answer; the request itself stays as it is."""
-        await self._keep(request, None)
+        """Delete the stored bundle and answer. The request itself is not affected."""
+        await self._store(request, None)
         return {}
 
     def _answer(self, request: str, data: bytes) -> SignedMessage:
         content = unwrap(data)
         if not isinstance(content, Back):
-            raise UsageError("this is not an answer: bring what `assent offline sign` gives")
+            raise UsageError(
+                "this is not an answer; scan the output of `assent offline sign`", code="not-an-answer"
+            )
         with refusing("answer"):
             header, _, _ = read_answer(content.answer, self._roster)
         if header.request_id.hex() != request:
-            raise UsageError("this answer is about another request")
+            raise UsageError("this answer belongs to a different request", code="wrong-request")
         return content.answer
 
     def _read(self, bundle: SignedMessage) -> Brought:
         with refusing():
             return Brought.read(bundle, self._roster, read_bundle(bundle, self._roster, None)[0].addressee)
 
-    def _kept(self, request: str) -> RoundTripRecord:
+    def _stored(self, request: str) -> RoundTripRecord:
         raw = self._journal.things.get(ROUND_TRIP + request)
         if not raw:
-            raise StateError("this phone carries nothing for this request")
+            raise StateError("this phone has no bundle for this request")
         return decode(raw, RoundTripRecord)
 
-    async def _keep(self, request: str, kept: RoundTripRecord | None) -> None:
-        await self._journal.commit(things={ROUND_TRIP + request: b"" if kept is None else encode(kept)})
-        self._shown = {}
+    async def _store(self, request: str, record: RoundTripRecord | None) -> None:
+        await self._journal.commit(things={ROUND_TRIP + request: b"" if record is None else encode(record)})
+        self._frames = {}
 
     async def _ask(self, asked: BundleAsk) -> BundleTold:
         node, world = self._node.node, self._world
-        async with self._turn:
+        async with self._lock:
             await self._node.running.do(lambda now, entropy: node.carry(asked, now, entropy))
             end_ms = world.now().monotonic_ms + PATIENCE_MS
-            # Not `is_done`: a phone has a line to the first coordinator only.
+            # `is_done` would wait for every coordinator, and a phone connects only to the first.
             while node.courier.told is None:
                 if world.now().monotonic_ms > end_ms:
-                    raise PeerError("the first device does not answer")
+                    raise PeerError(
+                        "the first device does not answer; check that `assent run` is running there",
+                        code="unreachable",
+                    )
                 await world.pause(50)
             return node.courier.told

@@ -1,4 +1,4 @@
-"""Between the page's worker, which speaks JavaScript, and the phone: bytes and JSON each way, and nothing more."""
+"""The bridge between the page's JavaScript worker and `Phone`. Only bytes and JSON cross it."""
 
 from __future__ import annotations
 
@@ -23,71 +23,73 @@ if TYPE_CHECKING:
 __all__ = ["READY", "BrowserPhone", "BrowserWorld"]
 
 READY = Path(__file__).with_name("ready")
-"""Where the build puts the ready profiles."""
+"""The directory in which the build puts the built-in policies."""
 
 
 def plain(value: Any) -> bytes:
-    """The bytes of a JavaScript array."""
+    """Convert a JavaScript array to bytes."""
     return bytes(value.to_bytes()) if hasattr(value, "to_bytes") else bytes(value)
 
 
 class BrowserWorld:
-    """`cluster.phone.world.World`, as the worker gives it."""
+    """The implementation of `cluster.phone.world.World` that calls the JavaScript worker."""
 
     def __init__(self, js: Any) -> None:
         self._js = js
 
     async def commit(self, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
-        """One transaction of IndexedDB."""
-        rows = [[one.kind, one.wallet_id, one.body] for one in records]
+        """Write the records and values in one IndexedDB transaction."""
+        rows = [[record.kind, record.wallet_id, record.body] for record in records]
         await self._js.commit(rows, [[name, value] for name, value in things.items()])
 
     async def ask_table(self, where: str, message: bytes) -> bytes:
-        """A WebSocket to the table."""
+        """Send a message to the pairing server over a WebSocket, and return its reply."""
         try:
             return plain(await self._js.ask_table(where, message))
         except Exception:
             raise PeerError(
-                f"nobody answers at {where}: does `assent start --phone` still wait there, and can this phone reach it?"
+                f"cannot reach the first device at {where}; check that `assent start --phone` is running there "
+                "and that this phone can reach that address",
+                code="unreachable",
             ) from None
 
     async def call(self, where: str, path: str, message: bytes, *, greets: bool) -> bytes:
-        """A WebSocket for one question."""
+        """Send one request to the gateway over a new WebSocket, and return its reply."""
         try:
             return plain(await self._js.call(where, path, message, greets))
         except Exception:
-            raise PeerError(f"the first device does not answer at {where}") from None
+            raise PeerError(f"the first device does not answer at {where}", code="unreachable") from None
 
     def connect(self, where: str) -> None:
-        """A WebSocket for letters, which the worker keeps up."""
+        """Have the worker open a WebSocket for protocol messages and keep it open."""
         self._js.connect(where)
 
     def send(self, message: bytes) -> None:
-        """Over that line."""
+        """Send a message over the WebSocket that `connect` opened."""
         self._js.send(message)
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
-        """An event of the worker."""
+        """Post an event to the page."""
         self._js.tell(event, json.dumps(facts))
 
     def now(self) -> Now:
-        """Both clocks of the browser."""
+        """Return the browser's wall-clock and monotonic time."""
         return Now(time.time_ns() // 1_000_000, time.monotonic_ns() // 1_000_000)
 
     def random(self, size: int) -> bytes:
-        """From the browser's own source."""
+        """Return bytes from the browser's secure random number generator."""
         return os.urandom(size)
 
     async def pause(self, ms: int) -> None:
-        """Let the worker do something else."""
+        """Sleep for `ms` milliseconds, letting the worker handle other events."""
         await asyncio.sleep(ms / 1000)
 
 
 class BrowserPhone:
-    """The phone, with what comes from JavaScript turned into Python and back."""
+    """A wrapper around `Phone` that converts arguments from JavaScript and results to JSON."""
 
     def __init__(self, js: Any, records: Iterable[Any], things: Iterable[Any]) -> None:
-        """Check known answers first: a browser may compute wrongly just after its start."""
+        """Run the known-answer tests first, because a browser may miscompute just after it starts."""
         require_c_backend()
         check_answers()
         ready = {path.stem: path.read_text(encoding="utf-8") for path in sorted(READY.glob("*.yaml"))}
@@ -95,24 +97,26 @@ class BrowserPhone:
         self.phone = Phone(BrowserWorld(js), rows, {str(name): plain(value) for name, value in things}, ready)
 
     def greet(self, challenge: Any) -> bytes:
-        """The answer to the door."""
+        """Return the response to the gateway's challenge."""
         return self.phone.greet(plain(challenge))
 
     async def letter(self, message: Any) -> None:
-        """From the door."""
+        """Process a message from the gateway."""
         await self.phone.letter(plain(message))
 
     async def tick(self) -> int:
-        """Time has passed."""
+        """Run the timers that are due, and return the milliseconds until the next call."""
         return await self.phone.tick()
 
     async def act(self, name: str, text: str, secret: Any = None, passkey: Any = None) -> str:
-        """One act of the page: JSON in and out; an `error` is one line for people."""
-        given = json.loads(text)
+        """Run the page's action `name` with the JSON arguments `text`. Return JSON with a `reply` or a one-line
+        `error`.
+        """
+        arguments = json.loads(text)
         try:
             reply = await self._act(
                 name,
-                given,
+                arguments,
                 None if secret is None else plain(secret),
                 b"" if passkey is None else plain(passkey),
             )
@@ -121,49 +125,53 @@ class BrowserPhone:
         return json.dumps({"reply": reply}, default=_hex)
 
     async def _act(
-        self, name: str, given: dict[str, Any], secret: bytes | None, passkey: bytes
+        self, name: str, arguments: dict[str, Any], secret: bytes | None, passkey: bytes
     ) -> dict[str, object]:
         phone, proof = self.phone, secret or b""
         if name == "state":
             return phone.state()
-        acts: dict[str, Callable[[], Awaitable[dict[str, object]]]] = {
-            "look": lambda: phone.look(given["link"]),
-            "create": lambda: phone.create(proof, passkey, given["name"], given["role"]),
-            "kept": lambda: phone.kept(given["link"]),
-            "recover": lambda: phone.recover(given["link"], given["file"], given["words"], passkey, proof),
+        actions: dict[str, Callable[[], Awaitable[dict[str, object]]]] = {
+            "look": lambda: phone.look(arguments["link"]),
+            "create": lambda: phone.create(proof, passkey, arguments["name"], arguments["role"]),
+            "kept": lambda: phone.kept(arguments["link"]),
+            "recover": lambda: phone.recover(
+                arguments["link"], arguments["file"], arguments["words"], passkey, proof
+            ),
             "keep": phone.keep,
             "ready": phone.ready,
-            "subscribe": lambda: phone.subscribe(given["subscription"]),
-            "holdings": lambda: phone.paying.holdings(given["wallet"], fresh=given["fresh"]),
+            "subscribe": lambda: phone.subscribe(arguments["subscription"]),
+            "holdings": lambda: phone.paying.holdings(arguments["wallet"], fresh=arguments["fresh"]),
             "draft": lambda: phone.paying.draft(
-                given["wallet"], given["to"], given["amount"], given["within"]
+                arguments["wallet"], arguments["to"], arguments["amount"], arguments["within"]
             ),
-            "pay": lambda: phone.pay(given["spend"], proof),
-            "sit": lambda: phone.sit(given.get("link", ""), proof, given.get("name", "")),
-            "agree": lambda: phone.agree(given.get("typed", {}), proof),
+            "pay": lambda: phone.pay(arguments["spend"], proof),
+            "sit": lambda: phone.sit(arguments.get("link", ""), proof, arguments.get("name", "")),
+            "agree": lambda: phone.agree(arguments.get("typed", {}), proof),
             "differ": phone.differ,
             "live": lambda: phone.live(secret),
-            "ask": lambda: phone.ask(given["request"], secret),
-            "move": lambda: phone.move(given["link"], proof),
+            "ask": lambda: phone.ask(arguments["request"], secret),
+            "move": lambda: phone.move(arguments["link"], proof),
             "lock": phone.lock,
-            **round_trip_acts(lambda: phone.carrying, given),
+            **round_trip_acts(lambda: phone.carrying, arguments),
         }
-        if name not in acts:
-            raise UsageError(f"this release of the app does not know {name}")
-        return await acts[name]()
+        if name not in actions:
+            raise UsageError(f"this version of the app does not support the action {name}; update the app")
+        return await actions[name]()
 
 
 def round_trip_acts(
-    carrying: Callable[[], Carrying], given: dict[str, Any]
+    carrying: Callable[[], Carrying], arguments: dict[str, Any]
 ) -> dict[str, Callable[[], Awaitable[dict[str, object]]]]:
-    """The acts of a trip to an offline device; only such an act calls `carrying`."""
-    request = given.get("request", "")
+    """Return the actions for round trips to an air-gapped signer. `carrying` is called only when one of them runs."""
+    request = arguments.get("request", "")
     return {
-        "export": lambda: carrying().export(request, given["to"]),
+        "export": lambda: carrying().export(request, arguments["to"]),
         "trip": lambda: carrying().round_trip(request),
-        "frame": lambda: carrying().frame(request, given["form"], given["version"], given["step"]),
+        "frame": lambda: carrying().frame(
+            request, arguments["form"], arguments["version"], arguments["step"]
+        ),
         "take": lambda: carrying().take(
-            request, bytes.fromhex(given["data"]), is_first=given["first"], is_all=given["all"]
+            request, bytes.fromhex(arguments["data"]), is_first=arguments["first"], is_all=arguments["all"]
         ),
         "hand-in": lambda: carrying().hand_in(request),
         "forget": lambda: carrying().forget(request),

@@ -1,4 +1,4 @@
-"""Who this phone is: its name and role, and its seed, which only the owner's passkey unseals."""
+"""The phone's name, role and seed. The seed is encrypted under the owner's passkey."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ __all__ = [
 
 DEVICE_VERSION = 1
 SECRET_BYTES = 32
-"""What a passkey gives (its PRF output)."""
+"""The length of a passkey's PRF output."""
 
 _DEVICE = "device"
 _CONTEXT = b"phone seed under a passkey"
 
 
 class DeviceRecord(Struct, array_like=True, frozen=True):
-    """What a phone is, as it lies in its storage; `door` is where its cluster is reached."""
+    """The phone's stored identity. `sealed` is the encrypted seed, and `door` is the gateway's address."""
 
     version: int
     role: Literal["node", "person"]
@@ -50,43 +50,44 @@ class DeviceRecord(Struct, array_like=True, frozen=True):
 
 
 def device_of(journal: Journal) -> DeviceRecord | None:
-    """Who this is; None on a new phone, StateError where that makes no sense."""
+    """Return the stored identity, or None on a new phone. Raise StateError if it is unreadable."""
     raw = journal.things.get(_DEVICE)
     if not raw:
         return None
     try:
-        found = decode(raw, DeviceRecord)
+        device = decode(raw, DeviceRecord)
     except ValueError:
-        found = None
-    if found is None or found.version != DEVICE_VERSION:
+        device = None
+    if device is None or device.version != DEVICE_VERSION:
         raise StateError(
-            "this phone's storage is of another release, or damaged: take the newest release of the app"
+            "this phone's storage is damaged or from another version; update the app",
+            code="unreadable-storage",
         )
-    return found
+    return device
 
 
 def keep_device(device: DeviceRecord) -> dict[str, bytes]:
-    """What is to be committed of it."""
+    """Return the journal entry that stores `device`."""
     return {_DEVICE: encode(device)}
 
 
 def sealed(seed: Seed, secret: bytes, world: World) -> bytes:
-    """The seed as it lies in the phone's storage."""
+    """Encrypt the seed under the passkey's secret, for storage."""
     return seal_with_key(_key(secret), seed.expose(), context=_CONTEXT, nonce=world.random(NONCE_BYTES))
 
 
 def unsealed(device: DeviceRecord, secret: bytes) -> Seed:
-    """The seed, to be wiped by the caller; WrongPassphrase when this is another passkey's answer."""
+    """Decrypt the seed, which the caller must wipe. Raise WrongPassphrase if `secret` is from another passkey."""
     try:
         return Seed(unseal_with_key(_key(secret), device.sealed, context=_CONTEXT))
     except StateError:
         raise WrongPassphrase(
-            "this passkey does not open this phone's key: use the one it was made with"
+            "this passkey does not unlock this phone's key; use the passkey that you created it with"
         ) from None
 
 
 def me_of(device: DeviceRecord, seed: Seed) -> Me:
-    """Who sits at the table."""
+    """Return the identity with which this phone takes part in a pairing."""
     roles = (TREASURER,) if device.role == "person" else ()
     part = part_of(seed, device.role, device.name, device.network, roles=roles)
     identity = seed.keys(device.network).identity()
@@ -95,5 +96,5 @@ def me_of(device: DeviceRecord, seed: Seed) -> Me:
 
 def _key(secret: bytes) -> bytes:
     if len(secret) != SECRET_BYTES:
-        raise WrongPassphrase("a passkey's answer has 32 bytes")
+        raise WrongPassphrase(f"the passkey returned {len(secret)} bytes, expected {SECRET_BYTES}")
     return tagged_hash("assent/phone/passkey", secret)

@@ -1,4 +1,4 @@
-"""A phone's node: the same machine as everywhere, with a share that its owner lends it for each yes."""
+"""Runs the ordinary node state machine on a phone, where the key share is unlocked separately for each approval."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ from curve import blind
 __all__ = ["ANCHOR", "LENT_MS", "PhoneNode", "new_anchor"]
 
 LENT_MS = 5 * 60_000
-"""So long a share stays for a payment that its owner said yes to, and that others have not signed yet."""
+"""How long the share stays unlocked for an approved payment that the other nodes have not signed yet."""
 
 HELD_MS = 2 * 60_000
-"""So long it stays for a drill."""
+"""How long the share stays unlocked for a drill."""
 
 ADDRESSES_AT_ONCE = 5
 
@@ -47,7 +47,7 @@ _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
 
 class AnchorRecord(Struct, array_like=True, frozen=True):
-    """How far the records had come: with it a phone that restarts all day signs without waiting for its peers."""
+    """The last known log head. It lets a phone, which restarts often, sign without first asking its peers."""
 
     lineage: int
     height: int
@@ -55,7 +55,7 @@ class AnchorRecord(Struct, array_like=True, frozen=True):
 
 
 def new_anchor() -> dict[str, bytes]:
-    """The anchor of a chain that is still to be made."""
+    """Return the journal entry for the anchor of an empty record log."""
     return {ANCHOR: encode(AnchorRecord(0, 0, GENESIS))}
 
 
@@ -63,17 +63,17 @@ def _anchored(journal: Journal) -> Anchored:
     raw = journal.things.get(ANCHOR)
     if not raw:
         return NO_ANCHOR
-    kept = decode(raw, AnchorRecord)
-    return Anchored(Head(kept.height, kept.head), kept.lineage, "")
+    anchor = decode(raw, AnchorRecord)
+    return Anchored(Head(anchor.height, anchor.head), anchor.lineage, "")
 
 
 class PhoneNode:
-    """A running node; its identity key stays while it runs, its seed does not."""
+    """A phone's running node. It holds the identity key while it runs, but the seed only during approvals."""
 
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: World
     ) -> None:
-        """Read the records again; `seed` is left to the caller."""
+        """Replay the stored records. The caller still owns `seed`."""
         blind(world.random(32))
         keys = seed.keys(roster.network)
         self.identity = keys.identity()
@@ -105,25 +105,27 @@ class PhoneNode:
         self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)
 
     async def start(self) -> None:
-        """The first step; and where very much was remembered, put away what has ended."""
+        """Start the node, and take a snapshot if many records were added since the last one."""
         await self.running.do(self.node.start)
         since = next(
-            (n for n, one in enumerate(reversed(self._journal.records)) if one.kind == "snapshot"), None
+            (n for n, record in enumerate(reversed(self._journal.records)) if record.kind == "snapshot"), None
         )
         if (len(self._journal.records) if since is None else since) > EVERY:
             await self.running.do(self.node.snapshot)
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """One of the owner's requests, as any node's control socket takes it.
+        """Handle an owner's request, in the format of the control socket.
 
-        With the seed it carries the owner's proof, and the share is there for what follows from it. The seed is ours
-        from here on.
+        With `seed`, the request is signed as the owner and the share is unlocked for it. This method takes
+        ownership of the seed.
         """
         if seed is None:
             if request.get("do") == "others":
                 return {"others": self._others.of(text_of(request, "id"))}
             if request.get("do") == "copy":
-                raise AuthenticationError("to confirm a copy takes this phone's passkey")
+                raise AuthenticationError(
+                    "confirming a backup requires this phone's passkey", code="passkey-required"
+                )
             return await self._answered(request)
         with self.lent(seed):
             if request.get("do") == "lend":
@@ -140,7 +142,10 @@ class PhoneNode:
             return await self._proven(request)
 
     async def approve_typed(self, request_id: bytes) -> None:
-        """The yes to a payment typed here, while the seed is lent; with its number, as this is the asking screen."""
+        """Approve a payment that was entered on this phone. The seed must be unlocked.
+
+        The request's number is filled in, because this phone is the device that displays it.
+        """
         await self._proven(
             {"do": "answer", "id": request_id.hex(), "yes": True, "number": request_number(request_id)}
         )
@@ -150,7 +155,7 @@ class PhoneNode:
         return await self._answered(proof_of({**request, **challenge}, self.identity.sign))
 
     async def letter(self, message: bytes) -> None:
-        """The line brought a letter for the node, or a copy of what another node said."""
+        """Process a message from the gateway: either one for this node, or a copy of another node's verdict."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         if not is_verdict(msg):
             await self.running.letter(message)
@@ -159,11 +164,11 @@ class PhoneNode:
 
     @property
     def wallets(self) -> list[Wallet]:
-        """Those of which it has a share."""
+        """The wallets in which this node has a share."""
         return list(self.node.keygen.wallets.values())
 
     async def papers(self) -> Papers:
-        """What it would need after a loss, beside its seed."""
+        """Return everything except the seed that is needed to restore this phone."""
         files = [await self._answered({"do": "backup", "wallet": one.charter.name}) for one in self.wallets]
         policies = [
             (place, one.text, one.base) for place, one in sorted(self.node.policies.profiles.kept.items())
@@ -173,13 +178,13 @@ class PhoneNode:
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:
-        """Take the shares out of the seed, for this block and for what is approved in it.
+        """Unlock the shares for this block and for the requests approved in it, taking ownership of `seed`.
 
-        AuthenticationError when the seed is another device's.
+        Raise AuthenticationError if the seed belongs to another device.
         """
         if seed.keys(self.roster.network).identity().public != self.identity.public:
             seed.wipe()
-            raise AuthenticationError("this seed is not this phone's")
+            raise AuthenticationError("this seed belongs to another device", code="wrong-seed")
         if self._lent is None:
             self._lent = seed
             self._vault.lend(seed.keys(self.roster.network).secrets)
@@ -193,7 +198,7 @@ class PhoneNode:
             self._lent_until_ms = self._world.now().monotonic_ms + LENT_MS
 
     async def take_back(self) -> None:
-        """Forget seed, shares and nonces; what was approved and is not signed yet takes another yes."""
+        """Wipe the seed, shares and nonces. A request that is approved but not yet signed needs approval again."""
         if self._lent is None:
             return
         self._vault.take_back()
@@ -202,7 +207,9 @@ class PhoneNode:
         await self.running.do(self.node.heed_vault)
 
     async def tick(self) -> int:
-        """Time has passed: give the share back once nothing needs it, and derive addresses ahead."""
+        """Lock the share if nothing needs it, run timers and derive addresses. Return the milliseconds to the
+        next call.
+        """
         if self._lent is not None and not self._needs_share():
             await self.take_back()
         again_ms = await self.running.tick()
@@ -226,12 +233,12 @@ class PhoneNode:
         def act(now: Now, entropy: bytes) -> tuple[object, Step | None]:
             return self._handler.handle(request, now, entropy)
 
-        found = to_builtins(await self.running.answer(act))
-        assert isinstance(found, dict)
-        return found
+        reply = to_builtins(await self.running.answer(act))
+        assert isinstance(reply, dict)
+        return reply
 
     def _anchor(self) -> dict[str, bytes]:
-        """Moves with each commit, but never while it is in question whether this chain is the newest."""
+        """Return the anchor to store with the next commit, or nothing while a rollback has not been ruled out."""
         if not self.node.heads.settled:
             return {}
         head = self.node.head

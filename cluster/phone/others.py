@@ -1,4 +1,4 @@
-"""What the other nodes said of a request, under their own signatures. It is shown, and decides nothing."""
+"""The other nodes' signed verdicts on a request. They are only displayed, and affect no decision."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ MOST = 4_096
 
 
 def is_verdict(message: bytes) -> bool:
-    """Whether the door shows a copy: nobody writes a verdict to a node."""
+    """Return True if a message is a verdict. Verdicts are never addressed to a node, so it is a copy from the
+    gateway.
+    """
     try:
         return header_of(message).kind is Kind.VERDICT
     except BadMessage:
@@ -20,14 +22,16 @@ def is_verdict(message: bytes) -> bool:
 
 
 class Others:
-    """The newest verdict of each node on each request, in memory."""
+    """Each node's latest verdict on each request, held in memory."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
-        self._said: dict[tuple[str, str], Verdict] = {}
+        self._verdicts: dict[tuple[str, str], Verdict] = {}
 
     def receive(self, signed: SignedMessage) -> bool:
-        """Take a verdict, if a node of this cluster signed it and none is newer; whether that changes what is shown."""
+        """Record a verdict if a node of this cluster signed it and none is newer. Return True if the decision
+        changed.
+        """
         try:
             message = open_inner(signed, Kind.VERDICT)
         except BadMessage:
@@ -37,15 +41,17 @@ class Others:
         if header.cluster_id != self._roster.cluster_id or self._roster.node(header.sender) is None:
             return False
         key = header.request_id.hex(), self._roster.name_of(header.sender)
-        old = self._said.get(key)
+        old = self._verdicts.get(key)
         if old is not None and (old.lineage, old.chain_height) > (verdict.lineage, verdict.chain_height):
             return False
-        self._said[key] = verdict
-        if len(self._said) > MOST:
-            del self._said[next(iter(self._said))]
+        self._verdicts[key] = verdict
+        if len(self._verdicts) > MOST:
+            del self._verdicts[next(iter(self._verdicts))]
         return old is None or old.decision != verdict.decision
 
     def of(self, request_id: str) -> dict[str, str]:
-        """Each node's decision, by its name."""
-        said = {name: verdict for (about, name), verdict in self._said.items() if about == request_id}
-        return {name: Decision(said[name].decision).name.lower() for name in sorted(said)}
+        """Return each node's decision on a request, by node name."""
+        verdicts = {
+            name: verdict for (request, name), verdict in self._verdicts.items() if request == request_id
+        }
+        return {name: Decision(verdicts[name].decision).name.lower() for name in sorted(verdicts)}

@@ -1,4 +1,4 @@
-"""What a phone leaves with the first device, so that its passkey or its words bring all of it back."""
+"""The encrypted backup that a phone stores on the first device. Its passkey or seed phrase restores it."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ _CONTEXT = b"a phone's papers"
 
 
 class Papers(Struct, array_like=True, frozen=True):
-    """The roster's exact bytes, the backup files, and the policies in force: wallet id, text and base.
+    """The encoded roster, the wallet backups and the active policies (wallet id, text and base).
 
-    `used` has each wallet's next receive and change index: a node knows its coins only within a gap behind these.
+    `used` has each wallet's next receive and change index, because a node recognises its coins only within a
+    gap limit of those.
     """
 
     roster: bytes
@@ -30,38 +31,42 @@ class Papers(Struct, array_like=True, frozen=True):
 
 
 class Parcel(Struct, array_like=True, frozen=True):
-    """The device with its seed, sealed under the passkey, and its papers, sealed under the seed."""
+    """A phone's backup: its identity with the seed encrypted under the passkey, and `Papers` encrypted under
+    the seed.
+    """
 
     device: DeviceRecord
     papers: bytes
 
 
 def packed(device: DeviceRecord, papers: Papers, key: bytes) -> bytes:
-    """The parcel; the same bytes for the same content, as the nonce comes from key and content."""
+    """Encode a phone's backup. Equal content gives equal bytes, because the nonce is derived from key and content."""
     plain = encode(papers)
     nonce = tagged_hash("assent/phone/papers", key, plain)[:NONCE_BYTES]
     return encode(Parcel(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce)))
 
 
 def read_parcel(data: bytes) -> Parcel:
-    """Nothing in it is proven before it is unsealed; ConfigError when it makes no sense."""
+    """Decode a phone's backup, which is unauthenticated until it is decrypted. Raise ConfigError if it is malformed."""
     try:
-        found = decode(data, Parcel)
+        parcel = decode(data, Parcel)
     except ValueError:
-        found = None
-    if found is None or found.device.version != DEVICE_VERSION:
+        parcel = None
+    if parcel is None or parcel.device.version != DEVICE_VERSION:
         raise ConfigError(
-            "what the first device keeps of this phone is damaged: use the 24 words and a backup"
+            "this phone's backup on the first device is damaged; restore from the seed phrase and a backup file",
+            code="damaged-phone-backup",
         )
-    return found
+    return parcel
 
 
 def unpacked(parcel: Parcel, seed: Seed) -> Papers:
-    """The papers; ConfigError when this seed did not seal them."""
+    """Decrypt the papers in a phone's backup. Raise ConfigError if they were not encrypted under this seed."""
     try:
         key = seed.keys(parcel.device.network).sealing_key()
         return decode(unseal_with_key(key, parcel.papers, context=_CONTEXT), Papers)
     except (StateError, ValueError):
         raise ConfigError(
-            f"these are not the words of {parcel.device.name}, or what is kept of it was altered"
+            f"this is not the seed phrase of {parcel.device.name}, or its backup was altered",
+            code="wrong-seed",
         ) from None

@@ -1,4 +1,4 @@
-"""Paying from a phone: the first device drafts, and the phone's yes covers exactly the PSBT that it read and showed."""
+"""Payments from a phone. The first device drafts the PSBT, and the phone approves only the PSBT that it displayed."""
 
 from __future__ import annotations
 
@@ -45,16 +45,16 @@ from taproot import Spend, SpendOutput, payee_text
 __all__ = ["Paying"]
 
 HOLDINGS = "holdings/"
-"""Before a wallet's id: where the journal has what was last heard of it."""
+"""The journal key prefix, followed by a wallet id, of the wallet's cached balance and history."""
 
 PATIENCE_MS = 30_000
-"""So long a yes waits for its request. One that comes later is asked about like any other."""
+"""How long an approval waits for its signing request. A later request is shown to the owner like any other."""
 
 Facts = dict[str, object]
 
 
 class HoldingsRecord(Struct, array_like=True, frozen=True):
-    """What the first device said, and when by this phone's clock."""
+    """The balance and history that the first device reported, and when, by this phone's clock."""
 
     at_ms: int
     said: Holdings
@@ -62,7 +62,7 @@ class HoldingsRecord(Struct, array_like=True, frozen=True):
 
 @dataclass(slots=True)
 class Paying:
-    """The errands of a running phone; `carry` takes one to the first device."""
+    """A running phone's wallet operations. `carry` sends a request to the first device and returns the reply."""
 
     running: PhoneNode | PhonePerson
     journal: Journal
@@ -71,31 +71,35 @@ class Paying:
     _shown: tuple[Subject, bytes] | None = None
 
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
-        """Balance and history as they were last heard, or as they are now; empty where nothing was ever heard."""
+        """Return a wallet's balance and history, fetched now if `fresh` and else from the cache, which may be empty."""
         wallet = called(name, self.running.wallets)
         key = HOLDINGS + wallet.wallet_id.hex()
         if fresh:
-            _, said = await self._ask(wallet, Look(), Holdings)
-            await self.journal.commit(things={key: encode(HoldingsRecord(self.world.now().wall_ms, said))})
+            _, holdings = await self._ask(wallet, Look(), Holdings)
+            await self.journal.commit(
+                things={key: encode(HoldingsRecord(self.world.now().wall_ms, holdings))}
+            )
         if key not in self.journal.things:
             return {}
-        kept = decode(self.journal.things[key], HoldingsRecord)
+        cached = decode(self.journal.things[key], HoldingsRecord)
         return {
-            **asdict(kept.said),
-            "history": [asdict(one) for one in kept.said.history],
-            "at_ms": kept.at_ms,
+            **asdict(cached.said),
+            "history": [asdict(entry) for entry in cached.said.history],
+            "at_ms": cached.at_ms,
         }
 
     async def draft(self, name: str, to: str, amount: str, within: int) -> Facts:
-        """Have it drafted, and read the draft here; what the owner is to look at."""
+        """Have the first device draft a payment, verify the draft, and return the details for the owner to review."""
         self._shown = None
         wallet = called(name, self.running.wallets)
         typed = Typed.read(to, amount, wallet.public.network)
         client, drawn = await self._ask(wallet, Draw(typed.to, typed.sats, within), Drawn)
         try:
             subject = describe(wallet, Request(drawn.psbt, "", NO_ID, None, ""), client)
-        except BadRequest as bad:
-            raise PeerError(f"the first device's draft cannot be used: {bad}") from None
+        except BadRequest as error:
+            raise PeerError(
+                f"the first device sent an invalid draft: {error}", code="invalid-draft"
+            ) from None
         spend = subject.spend
         paid = typed.check(spend)
         self._shown = subject, drawn.token
@@ -103,7 +107,7 @@ class Paying:
             "spend": subject.psbt_id.hex(),
             "wallet": name,
             "payments": [{"to": payee_text(paid.payee, spend.network), "amount_sats": paid.amount_sats}],
-            "invoices": [asdict(one) for one in invoices_of(spend)],
+            "invoices": [asdict(invoice) for invoice in invoices_of(spend)],
             "sent_sats": paid.amount_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats + spend.sent_sats - paid.amount_sats,
@@ -120,23 +124,25 @@ class Paying:
         coins = {(coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs}
         payment_hash = None if paid.swap is None else paid.swap.invoice.payment_hash
         for record in reversed(self.journal.records):
-            kept = read(record) if record.kind in {"signed", "swap-locked"} else None
-            if isinstance(kept, SwapLocked):
-                is_same = kept.payment_hash == payment_hash
-            elif isinstance(kept, SignedRecord):
-                is_same = (paid.script_pubkey, paid.amount_sats) in kept.payments
+            entry = read(record) if record.kind in {"signed", "swap-locked"} else None
+            if isinstance(entry, SwapLocked):
+                is_same = entry.payment_hash == payment_hash
+            elif isinstance(entry, SignedRecord):
+                is_same = (paid.script_pubkey, paid.amount_sats) in entry.payments
             else:
                 continue
-            if is_same and coins.isdisjoint(kept.outpoints):
-                return kept.at_ms // 1000
+            if is_same and coins.isdisjoint(entry.outpoints):
+                return entry.at_ms // 1000
         return 0
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
-        """Approve the draft that was shown, and return the id of its request if that came in time. Takes the seed."""
+        """Approve the displayed draft, and return its request id if the request arrived in time. Takes over `seed`."""
         node, shown, self._shown = self.running, self._shown, None
         if shown is None or shown[0].psbt_id.hex() != draft_id or not isinstance(node, PhoneNode):
             seed.wipe()
-            raise StateError("This draft is not the newest: go back, and try again.")
+            raise StateError(
+                "This draft is out of date. Go back and enter the payment again.", code="stale-draft"
+            )
         subject, token = shown
         since = len(self.journal.records)
         with node.lent(seed):
@@ -144,33 +150,35 @@ class Paying:
                 await self._ask(subject.wallet, Pay(token), Taken)
             except PeerError as error:
                 raise PeerError(
-                    f"{error}. It may have begun all the same: look at the history before you pay anew"
+                    f"{error}; the payment may have started anyway, so check the history before you pay again"
                 ) from None
             request_id = await self._request(node, subject, since)
             ticket = node.node.ticket(request_id)
             if ticket is not None and ticket.state in {State.OPEN, State.REFUSED}:
-                with suppress(StateError):  # the others have signed it meanwhile, or the policy refused it
+                # the other nodes have signed it meanwhile, or the policy refused it
+                with suppress(StateError):
                     await node.approve_typed(request_id)
         return {"id": request_id.hex()}
 
     async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
-        """Wait for a request with exactly the PSBT and leaf that were shown; return its id, or b"" if none comes.
+        """Wait for a request with exactly the displayed PSBT and leaf. Return its id, or b"" if none arrives.
 
-        It is one that is open, that came after the first `since` records, or that the owner refused. A request for the
-        same transaction in another PSBT is left alone, and the owner is asked about it like about any other.
+        A request matches if it is open, was recorded after the first `since` records, or was rejected by the
+        owner. A request for the same transaction in another PSBT does not match, and is shown to the owner like
+        any other.
         """
         end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:
             tickets, now_ms = node.node.signing.tickets, self.world.now().wall_ms
             refused = [one for one in tickets.whole.values() if one.said_no and one.expires_at_ms >= now_ms]
             arrived, since = self.journal.records[since:], len(self.journal.records)
-            found = (
+            request_ids = (
                 *(ticket.request_id for ticket in tickets.live() if ticket.psbt_id == wanted),
                 *_requests_in(arrived, shown),
                 *(ticket.request_id for ticket in refused if ticket.psbt_id == wanted),
             )
-            if found:
-                return found[0]
+            if request_ids:
+                return request_ids[0]
             await self.world.pause(50)
         return b""
 
@@ -183,12 +191,12 @@ class Paying:
 
 
 def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:
-    """Yield the ids of the recorded requests that have the PSBT that was shown, also if they have ended."""
+    """Yield the ids of the recorded requests for the displayed PSBT, including requests that have ended."""
     for record in records:
         if record.kind == "request" and record.wallet_id == shown.wallet.wallet_id:
-            kept = read(record)
-            assert isinstance(kept, RequestRecord)
-            message = stored_message(kept.request)
+            entry = read(record)
+            assert isinstance(entry, RequestRecord)
+            message = stored_message(entry.request)
             assert isinstance(message.body, Request)
             if psbt_id(shown.wallet, message.body.leaf, message.body.psbt) == shown.psbt_id:
                 yield message.header.request_id

@@ -1,4 +1,4 @@
-"""A treasurer's phone: it reads each request itself, and signs a yes or no, but holds no share."""
+"""An approver's phone. It verifies each request itself and signs an approval or rejection, but holds no key share."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ from policy.profile.spend_words import Unusual, describe
 __all__ = ["PhonePerson"]
 
 LOOK_EVERY_MS = 5_000
-"""How often it asks what is open: a coordinator does not say so by itself."""
+"""The interval for polling open requests, which the coordinator does not push."""
 
-_OVER = frozenset({"final", "expired", "closed", "rejected", "refused"})
+_ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
 
 class PhonePerson:
-    """A person's running device. Each yes takes the seed, as a node's does; a no does not."""
+    """An approver's running device. An approval requires the seed, as on a node; a rejection does not."""
 
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: World
     ) -> None:
-        """Read the records again; `seed` is left to the caller."""
+        """Replay the stored records. The caller still owns `seed`."""
         self.identity = seed.keys(roster.network).identity()
         self.roster = roster
         self._journal, self._world = journal, world
-        self._looked_ms: int | None = None
+        self._polled_ms: int | None = None
         self._roster_exact = roster_exact
         self.sealing_key = seed.keys(roster.network).sealing_key()
         coordinator = roster.coordinators[0].identity
@@ -60,46 +60,51 @@ class PhonePerson:
         self.running = Running(self.person, coordinator, journal, world)
 
     async def start(self) -> None:
-        """The first step."""
+        """Start the approver's state machine."""
         await self.running.do(self.person.start)
 
     async def tick(self) -> int:
-        """Time has passed: look again at what is open."""
+        """Poll for open requests and run timers when due. Return the milliseconds until the next call."""
         now_ms = self._world.now().monotonic_ms
-        if self._looked_ms is None or now_ms - self._looked_ms >= LOOK_EVERY_MS:
-            self._looked_ms = now_ms
+        if self._polled_ms is None or now_ms - self._polled_ms >= LOOK_EVERY_MS:
+            self._polled_ms = now_ms
             await self.running.do(lambda now, entropy: self.person.look(None, now, entropy))
         return await self.running.tick()
 
     async def letter(self, message: bytes) -> None:
-        """The line brought a signature and a letter; little of what it tells is written down."""
+        """Process a signed message, and notify the page of changes, most of which are not stored as records."""
         before = self._shown()
         await self.running.letter(message)
         if self._shown() != before:
             self._world.tell("step", {})
 
     def _shown(self) -> object:
-        views = [(key, one.state, one.kept_by(), self._others(one)) for key, one in self.person.views.items()]
+        views = [
+            (key, view.state, view.kept_by(), self._others(view)) for key, view in self.person.views.items()
+        ]
         return views, len(self.person.wallets), len(self.person.unread)
 
     def _others(self, view: RequestView) -> dict[str, str]:
-        said = {node: one.verdict for node, one in view.nodes.items() if one.verdict is not None}
-        return {self.roster.name_of(node): Decision(one.decision).name.lower() for node, one in said.items()}
+        verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}
+        return {
+            self.roster.name_of(node): Decision(reply.decision).name.lower()
+            for node, reply in verdicts.items()
+        }
 
     @property
     def wallets(self) -> list[Wallet]:
-        """Those that it has heard of."""
+        """The wallets that this approver knows."""
         return list(self.person.wallets.values())
 
     async def papers(self) -> Papers:
-        """What it would need after a loss, beside its seed."""
+        """Return everything except the seed that is needed to restore this phone."""
         return Papers(self._roster_exact)
 
     async def take_back(self) -> None:
-        """Nothing is lent to a person's device."""
+        """Do nothing, because an approver has no share to lock."""
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """The same requests as a node's, as far as a person has an answer to them. The seed is ours from here on."""
+        """Handle the subset of a node's owner requests that applies to an approver. Takes ownership of `seed`."""
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
             case "status":
@@ -107,25 +112,27 @@ class PhonePerson:
             case "wallets":
                 return {"wallets": self._status()["wallets"]}
             case "pending":
-                return {"pending": [self._about(view) for view in self._open()]}
+                return {"pending": [self._describe(view) for view in self._open()]}
             case "open":
                 return {
-                    "open": [self._about(one) for one in self.person.views.values() if one.state not in _OVER]
+                    "open": [
+                        self._describe(one) for one in self.person.views.values() if one.state not in _ENDED
+                    ]
                 }
             case "others":
                 view = self.person.views.get(bytes.fromhex(text_of(request, "id")))
                 return {"others": {} if view is None else self._others(view)}
             case "find":
                 prefix = text_of(request, "prefix")
-                found = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
-                return {"found": [self._about(view) for view in found]}
+                matches = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
+                return {"found": [self._describe(view) for view in matches]}
             case "answer":
                 return await self._answer(
                     text_of(request, "id"), yes=request.get("yes") is True, is_proven=is_proven
                 )
             case _:
                 raise UsageError(
-                    "a person's device does not know this command: it has no share and no policy"
+                    "an approver's device does not support this command, because it has no key share and no policy"
                 )
 
     def _is_mine(self, seed: Seed) -> bool:
@@ -136,22 +143,22 @@ class PhonePerson:
     async def _answer(self, request_id: str, *, yes: bool, is_proven: bool) -> dict[str, object]:
         view = next((view for one, view in self.person.views.items() if one.hex() == request_id), None)
         if view is None:
-            raise StateError("this request is not open any more")
+            raise StateError("this request is no longer open", code="request-closed")
         if yes and not is_proven:
-            raise AuthenticationError("a yes takes this phone's passkey")
+            raise AuthenticationError("approving requires this phone's passkey", code="passkey-required")
 
         def act(now: Now, entropy: bytes) -> Step:
             try:
                 return self.person.says(view.subject.request_id, yes, now, entropy)
             except ValueError as error:
-                raise StateError(f"{error}; nothing was said") from None
+                raise StateError(f"{error}; no reply was sent") from None
 
         await self.running.do(act)
-        return {"answered": yes, "about": self._about(view)}
+        return {"answered": yes, "about": self._describe(view)}
 
     def _open(self) -> list[RequestView]:
-        """What waits for this person's first word."""
-        return [view for view in self.person.views.values() if view.state not in _OVER and view.said is None]
+        """Return the open requests that this approver has not answered."""
+        return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
 
     def _status(self) -> dict[str, object]:
         return {
@@ -165,15 +172,15 @@ class PhonePerson:
             "trouble": self.person.trouble,
         }
 
-    def _about(self, view: RequestView) -> dict[str, object]:
-        """A request as a node shows it, with who has this person's word."""
+    def _describe(self, view: RequestView) -> dict[str, object]:
+        """Describe a request in a node's format, adding the nodes that have stored this approver's reply."""
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(spend, approved_before(self._journal.records, self.person.wallets, spend))
         return {
             "kind": "request",
             "id": subject.request_id.hex(),
             "wallet": subject.wallet.charter.name,
-            "state": view.state if view.state in _OVER else "open",
+            "state": view.state if view.state in _ENDED else "open",
             "match_words": request_words(subject.request_id),
             "expires_at_ms": view.expires_at_ms,
             "lines": list(describe(spend, unusual.replaces)),

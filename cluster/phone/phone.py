@@ -1,4 +1,4 @@
-"""Everything that the page asks of the phone, one act each (`phone/page/ACTS.md`)."""
+"""The actions that the page can call, one method each. `phone/page/ACTS.md` lists them."""
 
 from __future__ import annotations
 
@@ -42,31 +42,31 @@ if TYPE_CHECKING:
 __all__ = ["Phone"]
 
 OPEN_MS = 10 * 60_000
-"""So long after its owner's last face or finger a phone locks itself, and its process ends."""
+"""How long after the last passkey use the phone locks itself and its worker ends."""
 
 Facts = dict[str, object]
 
 
 class Phone:
-    """A phone over its storage; nothing runs before `live` or `agree`."""
+    """A phone and its storage. Its node or approver starts with `live` or `agree`."""
 
     def __init__(
         self, world: World, records: Sequence[Record], things: Mapping[str, bytes], ready: Mapping[str, str]
     ) -> None:
-        """`ready` has the texts of the ready profiles, by name."""
+        """Open the storage. `ready` has the text of each built-in policy, by name."""
         self._world, self._ready = world, ready
         self.journal = Journal(world, records, things)
         self._running: PhoneNode | PhonePerson | None = None
         self._pairing: Pairing | None = None
         self._paying: Paying | None = None
         self._carrying: Carrying | None = None
-        self._proven = world.now()
-        self._left = b""
+        self._unlocked_at = world.now()
+        self._uploaded = b""
 
-    # Before there is a wallet.
+    # Set-up and recovery.
 
     def state(self) -> Facts:
-        """Who this phone is, and how far it has come."""
+        """Return this phone's identity and its stage: new, joining or member."""
         device = device_of(self.journal)
         if device is None:
             return {"stage": "new", "role": "", "name": "", "network": "", "passkey": b"", "door": ""}
@@ -80,24 +80,24 @@ class Phone:
             "door": device.door,
             "trips": [
                 name.removeprefix(ROUND_TRIP)
-                for name, kept in self.journal.things.items()
-                if kept and name.startswith(ROUND_TRIP)
+                for name, value in self.journal.things.items()
+                if value and name.startswith(ROUND_TRIP)
             ],
         }
 
     async def look(self, link: str) -> Facts:
-        """Who invites, before anything is made."""
-        heard = await look(self._world, _invited(link))
+        """Return the network and the devices of the pairing that a link invites to. Nothing is stored."""
+        heard = await look(self._world, _invitation_in(link))
         host = heard.names[0] if heard.names else ""
         return {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
 
     async def create(self, secret: bytes, passkey: bytes, name: str, role: str) -> Facts:
-        """Make this phone's seed, sealed under its passkey; the words to be written down."""
+        """Generate this phone's seed, store it encrypted under the passkey, and return the seed phrase."""
         if device_of(self.journal) is not None:
-            raise StateError("this phone has its key already")
+            raise StateError("this phone already has a key", code="key-exists")
         _check_name(name)
         if role not in {"node", "person"}:
-            raise UsageError("a phone is a node or a person's device")
+            raise UsageError(f"unknown role {role}; expected node or person")
         seed = Seed(self._world.random(32))
         device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
         await self.journal.commit(things={**keep_device(device), **new_anchor()})
@@ -106,18 +106,22 @@ class Phone:
         return {"words": list(words)}
 
     async def kept(self, link: str) -> Facts:
-        """Which lost phone a link would bring back, and the passkey that it had."""
+        """Return the name and passkey id of the lost phone that a recovery link restores."""
         device = (await self._parcel(GatewayLink.read(link))).device
         return {"name": device.name, "passkey": device.passkey}
 
     async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
-        """Make this phone the one that was lost. Only one device may go on with a share; its budgets start used up.
+        """Restore a lost phone onto this one. Only one device may use a share, and its budgets start out
+        exhausted.
 
-        The papers come from a backup `file`, or by the `link`. The seed comes from the `words`, and is sealed under a
-        new passkey; without words the passkey is the one that sealed it.
+        The wallet data comes from the backup `file`, or else from the first device through `link`. With
+        `words`, the seed comes from the seed phrase and is encrypted under a new passkey. Without, the passkey
+        must be the original one.
         """
         if device_of(self.journal) is not None:
-            raise StateError("this phone has a key already: bring the lost one back in another browser")
+            raise StateError(
+                "this phone already has a key; restore the lost phone in another browser", code="key-exists"
+            )
         source = papers_of(file) if file else await self._parcel(GatewayLink.read(link))
         gateway = GatewayLink.read(link).where if link else ""
         seed = (
@@ -137,9 +141,9 @@ class Phone:
         return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
 
     async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
-        """Take the seat at the table, under another `name` if its own was taken; what the owner is to compare."""
+        """Join the pairing, optionally under a new `name`, and return the plan and codes for the owner to compare."""
         device, progress = self._device(), progress_of(self.journal)
-        invitation = _invited(link) if link.strip("#") else Invitation.read(progress.invitation)
+        invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
         seed = unsealed(device, secret)
         try:
             if progress.agreed is None:
@@ -157,10 +161,12 @@ class Phone:
         return await self._pairing.sit()
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
-        """The owner's yes, and all that follows from it up to the first address."""
+        """Approve the plan if the typed codes are right, then generate the wallet's key and return its first
+        address.
+        """
         if self._pairing is None:
-            raise StateError("this phone sits at no table: go on joining first")
-        seed = unsealed(self._device(), secret)  # a yes takes the passkey, whatever was typed
+            raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
+        seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
         wrong = await self._pairing.agree(typed)
         if wrong:
             seed.wipe()
@@ -178,14 +184,16 @@ class Phone:
                 result = await made(running, found, self.journal, self._world)
         else:
             seed.wipe()
-        await self._keep_at_first()
+        await self._upload_first_backup()
         await self.journal.commit(things={JOINING: b""})
-        self._proven = self._world.now()
+        self._unlocked_at = self._world.now()
         return result
 
-    async def _keep_at_first(self) -> None:
-        """No address is shown before another device has the sealed seed. Its door may still be opening."""
-        self._world.tell("progress", {"what": "leaving a sealed copy with the first device"})
+    async def _upload_first_backup(self) -> None:
+        """Store the encrypted seed on the first device before an address is shown. Its gateway may still be
+        starting.
+        """
+        self._world.tell("progress", {"what": "storing an encrypted backup on the first device"})
         for _ in range(60):
             try:
                 await self.keep()
@@ -196,16 +204,16 @@ class Phone:
         await self.keep()
 
     async def differ(self) -> Facts:
-        """The owner says no to what all agreed on: the set-up ends on all devices."""
+        """Reject the plan, which aborts the pairing on all devices."""
         if self._pairing is not None:
             await self._pairing.differ()
         self._pairing = None
         return {}
 
-    # A member.
+    # After pairing.
 
     async def live(self, secret: bytes | None) -> Facts:
-        """Start from the journal. Once after each start that takes the passkey."""
+        """Start the node or approver from storage. This needs the passkey once each time the app starts."""
         if self._running is not None:
             return {"needs_secret": False}
         if secret is None:
@@ -218,54 +226,56 @@ class Phone:
         return {"needs_secret": False}
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
-        """One of the owner's requests, as at any node; with the secret it carries the owner's proof."""
+        """Handle an owner's request as any node does. With `secret`, the request is signed as the owner."""
         return await self._need_running().ask(request, None if secret is None else self._unsealed(secret))
 
     @property
     def paying(self) -> Paying:
-        """Its errands at the first device's wallet."""
+        """The wallet operations, which the first device carries out for this phone."""
         if self._paying is None:
-            raise AuthenticationError("this phone is locked")
+            raise AuthenticationError("this phone is locked", code="phone-locked")
         return self._paying
 
     @property
     def carrying(self) -> Carrying:
-        """Its trips to an offline device."""
+        """The round trips to air-gapped signers."""
         from cluster.phone.airgap import Carrying
 
         running = self._need_running()
         if not isinstance(running, PhoneNode):
-            raise UsageError("a person's device carries no bundles")
+            raise UsageError("an approver's device cannot carry bundles; use a phone that holds a key share")
         if self._carrying is None:
             self._carrying = Carrying(running, self.journal, self._world)
         return self._carrying
 
     async def pay(self, draft_id: str, secret: bytes) -> Facts:
-        """The owner's yes to the draft that was shown."""
+        """Approve the payment draft that was displayed."""
         return await self.paying.pay(draft_id, self._unsealed(secret))
 
     async def keep(self) -> Facts:
-        """Leave the parcel with the first device: once after each start, and when it has changed."""
+        """Store this phone's encrypted backup on the first device, once after each start and whenever it has
+        changed.
+        """
         running = self._need_running()
         parcel = packed(self._device(), await running.papers(), running.sealing_key)
-        if parcel != self._left:
+        if parcel != self._uploaded:
             await self._call("/keep", parcel)
-            self._left = parcel
+            self._uploaded = parcel
         return {}
 
     async def subscribe(self, subscription: str) -> Facts:
-        """Say where this phone is rung, or nothing; the key to subscribe with."""
+        """Register a Web Push subscription, if one is given, and return the public key to subscribe with."""
         return {"key": (await self._call("/push", subscription.encode())).decode(errors="replace")}
 
     async def ready(self) -> Facts:
-        """The ready policies for this phone's network, for a phone that has none."""
+        """Return the built-in policies for this phone's network, to offer when it has no policy."""
         named = f"network: {self._device().network}"
         return {name: text.replace("network: regtest", named) for name, text in self._ready.items()}
 
     async def move(self, link: str, secret: bytes) -> Facts:
-        """The cluster's door has another address. That takes the passkey, as the parcel will be left there."""
+        """Change the gateway's address. This needs the passkey, because the encrypted backup will be sent there."""
         self._unsealed(secret).wipe()
-        self._left = b""
+        self._uploaded = b""
         where = GatewayLink.read(link).where
         await self.journal.commit(things=keep_device(replace(self._device(), door=where)))
         if self._running is not None:
@@ -273,45 +283,45 @@ class Phone:
         return {"door": where}
 
     async def lock(self) -> Facts:
-        """Forget everything that was unsealed; the page then ends this whole process."""
+        """Drop all decrypted secrets. The page then terminates the worker."""
         if self._running is not None:
             await self._running.take_back()
         self._running = self._paying = self._carrying = None
         self._world.tell("locked", {})
         return {}
 
-    # The line.
+    # The connection to the gateway.
 
     def greet(self, challenge: bytes) -> bytes:
-        """The answer to the door's challenge."""
+        """Return the response to the gateway's challenge."""
         running = self._need_running()
         return answer_to(challenge, running.roster.coordinators[0].identity, running.identity)
 
     async def letter(self, message: bytes) -> None:
-        """The line brought a signature and a letter."""
+        """Process a signed message from the gateway."""
         if self._running is not None:
             await self._running.letter(message)
 
     async def tick(self) -> int:
-        """Time has passed; in how many milliseconds to come again."""
-        now, then = self._world.now(), self._proven
-        # Both clocks: the monotonic one stands while a phone sleeps, and the other can be set back.
+        """Lock the phone if it has been idle, and run timers. Return the milliseconds until the next call."""
+        now, then = self._world.now(), self._unlocked_at
+        # Check both clocks: the monotonic clock stops while a phone sleeps, and the wall clock can be set back.
         is_over = max(now.wall_ms - then.wall_ms, now.monotonic_ms - then.monotonic_ms) > OPEN_MS
         if is_over and self._running is not None and not self.journal.things.get(JOINING):
             await self.lock()
         return 500 if self._running is None else await self._running.tick()
 
-    # Inside.
+    # Helpers.
 
     def _device(self) -> DeviceRecord:
         device = device_of(self.journal)
         if device is None:
-            raise StateError("this phone has no key yet")
+            raise StateError("this phone has no key yet", code="no-key")
         return device
 
     def _unsealed(self, secret: bytes) -> Seed:
         seed = unsealed(self._device(), secret)
-        self._proven = self._world.now()
+        self._unlocked_at = self._world.now()
         return seed
 
     async def _call(self, path: str, message: bytes) -> bytes:
@@ -320,19 +330,19 @@ class Phone:
 
     def _need_running(self) -> PhoneNode | PhonePerson:
         if self._running is None:
-            raise AuthenticationError("this phone is locked")
+            raise AuthenticationError("this phone is locked", code="phone-locked")
         return self._running
 
     def _roster_exact(self) -> bytes:
-        kept = next((one for one in self.journal.records if one.kind == "roster"), None)
-        if kept is None:
+        record = next((one for one in self.journal.records if one.kind == "roster"), None)
+        if record is None:
             return b""
-        entry = read(kept)
+        entry = read(record)
         assert isinstance(entry, RosterRecord)
         return entry.roster
 
     async def _accept(self, found: Read, pairing: Pairing) -> None:
-        """Roster, policy and progress in one commit: they are in force together, or not at all."""
+        """Store the roster, the policy and the progress in one commit, so that they become active together."""
         at_ms = self._world.now().wall_ms
         records = [note(RosterRecord(at_ms, found.plan.roster))]
         if self._device().role == "node":
@@ -345,7 +355,9 @@ class Phone:
         if self._running is None:
             exact = self._roster_exact()
             if not exact:
-                raise StateError("this phone is no member of a wallet yet: go on joining")
+                raise StateError(
+                    "this phone has not joined a wallet yet; continue joining first", code="not-paired"
+                )
             kind = PhoneNode if self._device().role == "node" else PhonePerson
             running = kind(seed, decode(exact, Roster), exact, self.journal, self._world)
             await running.start()
@@ -363,8 +375,10 @@ def _check_name(name: str) -> str:
     return name
 
 
-def _invited(link: str) -> Invitation:
+def _invitation_in(link: str) -> Invitation:
     invitation = GatewayLink.read(link).invitation
     if invitation is None:
-        raise UsageError("this link invites nobody: open the one that the first device shows")
+        raise UsageError(
+            "this link contains no invitation; open the link that the first device shows", code="invalid-link"
+        )
     return invitation

@@ -1,4 +1,4 @@
-"""A lost phone again: who it was in the roster, and what it starts from."""
+"""Restore a lost phone: find its roster entry and rebuild its records."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from cluster.wallets.backup import BackupError, read_backup
 __all__ = ["GATEWAY_PORT", "again", "papers_of"]
 
 GATEWAY_PORT = 7712
-"""Where a cluster's door is, unless a link says otherwise."""
+"""The gateway's port if no link names one."""
 
 
 def papers_of(file: str) -> Papers:
-    """What a backup file gives: no policy. ConfigError when it is none."""
+    """Return the papers in a wallet backup file, which has no policies. Raise ConfigError if the file is invalid."""
     try:
         return Papers(read_backup(file.encode())[0].roster, (file,))
     except BackupError as error:
@@ -35,24 +35,26 @@ def papers_of(file: str) -> Papers:
 def again(
     seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: World
 ) -> tuple[DeviceRecord, list[Record]]:
-    """The device that has this seed; ConfigError when the roster has none."""
+    """Return the identity and first records of the device with this seed. Raise ConfigError if the roster lacks it."""
     roster, at_ms = decode(papers.roster, Roster), world.now().wall_ms
     keys = seed.keys(roster.network)
     identity = keys.identity().public
     node = roster.node(identity)
     if node is None and roster.role_of(identity) != "person":
         raise ConfigError(
-            "these words are of no device of that wallet: look at the paper, and at the backup's name"
+            "this seed phrase belongs to no device of that wallet; check the phrase and the backup file",
+            code="wrong-seed",
         )
     records = [note(RosterRecord(at_ms, papers.roster))]
     if node is not None and papers.backups:
-        read = [read_backup(file.encode()) for file in papers.backups]
-        records = records_again(read, keys, node, at_ms=at_ms, random=world.random)
+        backups = [read_backup(file.encode()) for file in papers.backups]
+        records = records_again(backups, keys, node, at_ms=at_ms, random=world.random)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]
     profiles = Profiles(profile_of_texts, roster.network)
-    with suppress(ValueError):  # all or none: without a policy the node refuses, and its owner gives it one
+    # restore all policies or none; without one, the node refuses until it gets one
+    with suppress(ValueError):
         records += [
             note(profiles.adopt(Texts(text, base), wallet_id, at_ms=at_ms, policy_ms=at_ms), wallet_id)
             for wallet_id, text, base in papers.policies

@@ -1,4 +1,4 @@
-"""Drives a phone's machine: one event at a time, whose records are on the disk before any of its letters leaves."""
+"""Drives a phone's state machine one event at a time, storing each step's records before sending its messages."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ ENTROPY_BYTES = 32
 SIGNATURE_BYTES = 64
 
 LONGEST_MS = 500
-"""A phone looks at its clock at least this often: it may have slept."""
+"""The longest time between ticks. It is short because the phone may have slept in between."""
 
-Said = TypeVar("Said")
+Reply = TypeVar("Reply")
 
 
 class Machine(Protocol):
-    """A node or a person's device."""
+    """The state machine of a node or an approver."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """The first step after a start."""
+        """Return the first step after start-up."""
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """A letter arrived."""
+        """Process a signed message."""
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Time has passed."""
+        """Run the timers that are due."""
 
 
 def _nothing() -> dict[str, bytes]:
@@ -38,7 +38,7 @@ def _nothing() -> dict[str, bytes]:
 
 
 class Running:
-    """One machine over the phone's journal, on the line of one coordinator."""
+    """A state machine connected to the phone's journal and to one coordinator."""
 
     def __init__(
         self,
@@ -48,39 +48,39 @@ class Running:
         world: World,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """`beside` gives the things that are committed together with each step's records."""
+        """Connect the machine. `beside` returns extra journal values to commit with each step's records."""
         self._machine, self._coordinator = machine, coordinator
-        self._journal, self._world, self._beside = journal, world, beside
-        self._turn = asyncio.Lock()
+        self._journal, self._world, self._extra_values = journal, world, beside
+        self._lock = asyncio.Lock()
         self._wake_at_ms: int | None = None
 
     async def do(self, act: Callable[[Now, bytes], Step]) -> Step:
-        """Let the machine take one step, and carry it out."""
+        """Call `act` for the machine's next step, then store its records and send its messages."""
 
         def step(now: Now, entropy: bytes) -> tuple[Step, Step]:
-            made = act(now, entropy)
-            return made, made
+            result = act(now, entropy)
+            return result, result
 
         return await self.answer(step)
 
-    async def answer(self, act: Callable[[Now, bytes], tuple[Said, Step | None]]) -> Said:
-        """As `do`, for an act that also says something to the owner."""
-        async with self._turn:
+    async def answer(self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
+        """Call `act`, carry out the step that it returns, if any, and return its reply for the owner."""
+        async with self._lock:
             self._journal.check()
-            said, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))
+            reply, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))
             if step is not None:
                 await self._carry_out(step)
-            return said
+            return reply
 
     async def letter(self, message: bytes) -> None:
-        """The line brought a signature and a letter."""
+        """Pass a message from the coordinator, prefixed with its signature, to the machine."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         await self.do(
             lambda now, entropy: self._machine.receive(self._coordinator, msg, signature, now, entropy)
         )
 
     async def tick(self) -> int:
-        """Time has passed; in how many milliseconds to come again."""
+        """Run the machine's timers if they are due. Return the milliseconds until the next call."""
         if self._wake_at_ms is not None and self._world.now().monotonic_ms >= self._wake_at_ms:
             await self.do(self._machine.tick)
         if self._wake_at_ms is None:
@@ -89,7 +89,7 @@ class Running:
 
     async def _carry_out(self, step: Step) -> None:
         if step.store:
-            await self._journal.commit(step.store, self._beside())
+            await self._journal.commit(step.store, self._extra_values())
         for outgoing in step.send:
             if outgoing.addressee == self._coordinator:
                 self._world.send(outgoing.signature + outgoing.letter)

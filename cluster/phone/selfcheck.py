@@ -1,6 +1,8 @@
-"""Known answers, computed at each start: a browser may compute wrongly while it still compiles its code anew.
+"""Known-answer tests that run at each start, because a browser may miscompute while it is still optimising
+code.
 
-WebKit did, now and then, in the first seconds. Code that has run often enough is compiled to the end, and stays right.
+WebKit occasionally did so in the first seconds. Code that has run often enough is fully compiled and stays
+correct.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from curve import Point, SecretScalar, schnorr_sign, schnorr_verify
 __all__ = ["KNOWN", "ROUNDS", "answers", "check_answers"]
 
 ROUNDS = 24
-"""So many in a row must be right."""
+"""The number of consecutive results that must be correct."""
 
 TRIES = 5
 
@@ -23,7 +25,7 @@ KNOWN = "f6ba3cd33054315252eb4ba30ca9cdf05ce0ad9ace497c6b2f40f243ad2353e6"
 
 
 def answers(number: int) -> bytes:
-    """Keys, a point read again, and signatures of both kinds, out of a number alone."""
+    """Derive keys, a parsed point, and Schnorr and Ed25519 signatures from `number`, and return their hash."""
     secret = sha256(b"assent/selfcheck" + number.to_bytes(2, "big")).digest()
     scalar = SecretScalar.from_bytes(secret)
     point = Point.from_bytes(scalar.point().to_bytes())
@@ -38,14 +40,15 @@ def answers(number: int) -> bytes:
 
 
 def check_answers() -> None:
-    """Compute until all of a round are right; ConfigError where this browser goes on computing wrongly."""
+    """Repeat the tests until one full pass is correct. Raise ConfigError if this browser keeps miscomputing."""
     for _ in range(TRIES):
         try:
-            found = sha256(b"".join(answers(number) for number in range(ROUNDS))).hexdigest()
-        except Exception:  # a valid key was refused
-            found = ""
-        if found == KNOWN:
+            result = sha256(b"".join(answers(number) for number in range(ROUNDS))).hexdigest()
+        except Exception:  # the miscomputation made a valid key look invalid
+            result = ""
+        if result == KNOWN:
             return
     raise ConfigError(
-        "this browser computes wrongly, and nothing is opened: close the app, and update the system"
+        "this browser failed a cryptographic self-test, so nothing was unlocked; close the app and update the system",
+        code="self-test-failed",
     )

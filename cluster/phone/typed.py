@@ -1,4 +1,4 @@
-"""What an owner types into a phone to pay, and whether a transaction is exactly that."""
+"""Parse the payment that an owner entered on a phone, and check that a transaction pays exactly that."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["Typed"]
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """One payee, and how much it gets."""
+    """A payee and the amount that it receives."""
 
     to: str
     script: bytes
@@ -24,47 +24,56 @@ class Typed:
 
     @classmethod
     def read(cls, to: str, amount: str, network: Network) -> Typed:
-        """An invoice, an address or a `bitcoin:` URI, and an amount with its unit unless that has one; UsageError."""
+        """Parse an invoice, address or `bitcoin:` URI and an amount with its unit. Raise UsageError if either
+        is invalid.
+
+        The amount is empty for an invoice, and may be empty for a URI that includes one.
+        """
         if is_lightning(to):
             return cls._of_invoice(to, amount, network)
         try:
             script = address_to_script(to.strip(), network)
-        except ValueError as wrong:
-            raise UsageError(f"This address cannot be paid: {wrong}") from None
+        except ValueError as error:
+            raise UsageError(f"This address cannot be paid: {error}", code="invalid-address") from None
         try:
             sats = SATS.parse(amount) if amount else asked_sats(to)
-        except NotAQuantity as wrong:
-            raise UsageError(f"The amount: {wrong}") from None
+        except NotAQuantity as error:
+            raise UsageError(f"Invalid amount: {error}", code="invalid-amount") from None
         if not sats or sats > MOST_SATS:
-            raise UsageError("Say how much to pay.")
+            raise UsageError("Enter an amount above zero and at most 21 million BTC.", code="invalid-amount")
         return cls(script_to_address(script, network) or "", script, sats)
 
     @classmethod
     def _of_invoice(cls, text: str, amount: str, network: Network) -> Typed:
         try:
             invoice = read_invoice(text, network)
-        except NotProven as wrong:
-            raise UsageError(f"This cannot be paid: {wrong}") from None
+        except NotProven as error:
+            raise UsageError(f"This invoice cannot be paid: {error}", code="invalid-invoice") from None
         if amount or not invoice.amount_sats:
-            raise UsageError("An invoice must name its amount itself: leave the amount empty.")
+            raise UsageError(
+                "The invoice must include its amount. Leave the amount field empty.", code="invalid-amount"
+            )
         return cls(invoice.text, NODE + invoice.payee, invoice.amount_sats)
 
-    def _is(self, paid: SpendOutput) -> bool:
-        # What a swap locks beyond its invoice is shown as the provider's fee.
+    def _is_paid_by(self, paid: SpendOutput) -> bool:
+        # Whatever a swap locks above the invoice's amount is displayed as the provider's fee.
         if paid.swap is not None and paid.swap.invoice.text == self.to:
             return paid.amount_sats >= self.sats
         return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
 
     def check(self, spend: Spend) -> SpendOutput:
-        """The output that pays this; Misbehaviour unless there is one, and all else is the wallet's own change."""
+        """Return the output that makes this payment. Raise Misbehaviour unless all other outputs are the
+        wallet's change.
+        """
         paid = [
-            one
-            for one in spend.outputs
-            if one.path is None or one.path.branch != CHANGE or one.script_pubkey == self.script
+            output
+            for output in spend.outputs
+            if output.path is None or output.path.branch != CHANGE or output.script_pubkey == self.script
         ]
-        if len(paid) != 1 or not self._is(paid[0]):
+        if len(paid) != 1 or not self._is_paid_by(paid[0]):
             raise Misbehaviour(
-                "The first device made another payment than you typed, and this phone does not agree to it. "
-                "Somebody may have broken in there: freeze the wallet on all devices."
+                "The first device drafted a different payment than you entered, so this phone rejects it. "
+                "That device may be compromised: freeze the wallet on all devices.",
+                code="draft-mismatch",
             )
         return paid[0]

@@ -1,4 +1,4 @@
-"""A phone's share: it is there for as long as its owner lends the seed for a yes, and no longer."""
+"""A phone's key shares, which are in memory only while the owner has unlocked the seed for an approval."""
 
 from __future__ import annotations
 
@@ -23,38 +23,40 @@ __all__ = ["AskingJudge", "LentVault", "locked"]
 
 
 def locked(index: int) -> Secrets:
-    """What stands in the place of the secrets while nothing is lent."""
+    """Raise KeygenTrouble. This replaces the function that derives secrets while the vault is locked."""
     raise KeygenTrouble("keygen-locked")
 
 
 @dataclass
 class LentVault(Vault):
-    """A vault that knows its wallets always, and its shares of them only while it is open."""
+    """A vault that always knows its wallets, but holds their shares only while it is unlocked."""
 
-    _kept: dict[bytes, tuple[Charter, bytes, Known]] = field(default_factory=dict, repr=False)
+    _recovery_inputs: dict[bytes, tuple[Charter, bytes, Known]] = field(default_factory=dict, repr=False)
 
     @property
     def is_open(self) -> bool:
-        """Whether the shares are here."""
+        """True if the shares are in memory."""
         return self.secrets is not locked
 
     def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-        """A wallet, checked whole against its charter; this node's share of it too, if the vault is open."""
+        """Rebuild a wallet and verify it against its charter. If the vault is unlocked, also recover this
+        node's share.
+        """
         if self.is_open:
             wallet = Vault.recover(self, charter, recovery_data, known)
         else:
             wallet = read_wallet(charter, recovery_data, known)
-        self._kept[charter.wallet_id] = (charter, recovery_data, known)
+        self._recovery_inputs[charter.wallet_id] = (charter, recovery_data, known)
         return wallet
 
     def lend(self, secrets: Callable[[int], Secrets]) -> None:
-        """Take all shares out of the seed again."""
+        """Unlock the vault, deriving all shares from the seed's secrets."""
         self.secrets = secrets
-        for charter, recovery_data, known in self._kept.values():
+        for charter, recovery_data, known in self._recovery_inputs.values():
             Vault.recover(self, charter, recovery_data, known)
 
     def take_back(self) -> None:
-        """Forget shares and nonces."""
+        """Lock the vault, dropping the shares and wiping the nonces."""
         self.secrets = locked
         self._shares.clear()
         for batch in self._nonces.values():
@@ -63,21 +65,23 @@ class LentVault(Vault):
 
 
 class AskingJudge(PolicyJudge):
-    """Judges by the policy, and asks the owner all the same: a phone signs nothing by itself."""
+    """A judge that applies the policy but always asks the owner, because a phone never signs unattended."""
 
     vault: LentVault
 
     def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
-        """As the policy says; what it would approve takes the owner's yes, and the share that comes with it."""
-        found = super().judge(subject, words, now)
-        is_said = words.owner is not None and words.owner.yes
-        if not found.approves or (is_said and self.vault.is_open):
-            return found
-        question = "the policy allows this by itself; on a phone it still takes your yes"
-        if is_said:
-            question = "your yes has grown old, and the share is locked again: say it once more"
+        """Apply the policy, and turn an approval into a question unless the owner approved and the share is
+        unlocked.
+        """
+        judgement = super().judge(subject, words, now)
+        is_approved = words.owner is not None and words.owner.yes
+        if not judgement.approves or (is_approved and self.vault.is_open):
+            return judgement
+        question = "the policy allows this without approval, but a phone always asks you"
+        if is_approved:
+            question = "your approval has expired and the key share is locked; approve again"
         return replace(
-            found,
+            judgement,
             decision=Decision.ASK,
             codes=(tags.ASK,),
             reasons=(question,),

@@ -1,4 +1,4 @@
-"""What a phone asks of its host, a browser or a test: a disk, a line, clocks and randomness."""
+"""The interface to the phone's host, a browser or a test: storage, network, clocks and randomness."""
 
 from __future__ import annotations
 
@@ -13,53 +13,56 @@ from cluster.records.log import Record
 __all__ = ["ROUND_TRIP", "Journal", "World", "called"]
 
 ROUND_TRIP = "trip/"
-"""Before a request's id: where the journal has what is carried to an offline device, and back."""
+"""The journal key prefix, followed by a request id, of a round trip to an air-gapped signer."""
 
 
 class World(Protocol):
-    """Everything outside; what is said before the line is up is kept for a while."""
+    """The phone's I/O. Messages sent before the connection is up are queued for a while."""
 
     async def commit(self, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
-        """Add the records and set the things by name, all or nothing, on the disk before it returns."""
+        """Append the records and set the named values in one transaction that is durable on return."""
 
     async def ask_table(self, where: str, message: bytes) -> bytes:
-        """Say this at the table of the door there (`host:port`), and give its answer; PeerError when none comes."""
+        """Send a message to the pairing server at the gateway `where` (`host:port`), and return its reply.
+
+        Raise PeerError if no reply arrives.
+        """
 
     async def call(self, where: str, path: str, message: bytes, *, greets: bool) -> bytes:
-        """One question at the door there, as a member if it `greets`, and its answer; PeerError when none comes."""
+        """Send one request to the gateway, authenticating first if `greets`. Return the reply or raise PeerError."""
 
     def connect(self, where: str) -> None:
-        """Keep a line for letters to the door there, from now on."""
+        """Open a connection for protocol messages to the gateway at `where`, and keep it open."""
 
     def send(self, message: bytes) -> None:
-        """Send a signature and its letter over that line."""
+        """Send a message, prefixed with its signature, over that connection."""
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
-        """Show people that something has changed."""
+        """Notify the page of an event."""
 
     def now(self) -> Now:
-        """Both clocks."""
+        """Return the wall-clock and monotonic time."""
 
     def random(self, size: int) -> bytes:
-        """Fresh random bytes."""
+        """Return `size` cryptographically secure random bytes."""
 
     async def pause(self, ms: int) -> None:
-        """Let others have their turn for so long."""
+        """Sleep for `ms` milliseconds, letting other tasks run."""
 
 
 async def called(world: World, where: str, path: str, message: bytes, *, greets: bool = True) -> bytes:
-    """What a call at the door brings; PeerError with the door's reason."""
-    said = await world.call(where, path, message, greets=greets)
-    if not said.startswith(DONE):
-        raise PeerError(f"the first device says: {one_line(said[1:300].decode(errors='replace'))}")
-    return said[1:]
+    """Call the gateway and return the result. Raise PeerError with the gateway's reason if the call fails."""
+    reply = await world.call(where, path, message, greets=greets)
+    if not reply.startswith(DONE):
+        raise PeerError(f"the first device reports: {one_line(reply[1:300].decode(errors='replace'))}")
+    return reply[1:]
 
 
 class Journal:
-    """What the phone remembers: records in order, and a few things by name.
+    """The phone's storage: an ordered list of records, and named values (`things`).
 
-    After one failed write nothing more is written or said: what stands on the disk is unknown, and is read again at
-    the next start.
+    After a failed write the stored state is unknown, so nothing more is written or sent until a restart has
+    read it again.
     """
 
     def __init__(self, world: World, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
@@ -69,12 +72,12 @@ class Journal:
         self._failed = False
 
     def check(self) -> None:
-        """StorageFault once a write has failed."""
+        """Raise StorageFault if an earlier write failed."""
         if self._failed:
-            raise StorageFault("this phone's storage failed: close the app and open it again")
+            raise StorageFault("this phone's storage failed; close the app and open it again")
 
     async def commit(self, records: Sequence[Record] = (), things: Mapping[str, bytes] | None = None) -> None:
-        """Write all of this, or nothing, before it returns."""
+        """Store the records and values atomically. Raise StorageFault if the write fails."""
         self.check()
         things = things or {}
         try:
