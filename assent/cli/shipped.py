@@ -7,11 +7,12 @@ from pathlib import Path
 import click
 from click.shell_completion import get_completion_class
 
+from assent._device.shipped import shipped
 from assent.cli.call import Call, common
 from cluster.errors import UsageError
 from policy.profile.wording import shown
 
-__all__ = ["completion", "pages", "shipped"]
+__all__ = ["completion", "pages"]
 
 SHELLS = ("bash", "zsh", "fish")
 
@@ -23,13 +24,6 @@ MOVED_PAGES = {
     "howto/the-safe": "howto/air-gapped-signer",
 }
 """Page names of earlier releases, which scripts and older devices' messages still use."""
-
-
-def shipped(folder: str) -> Path:
-    """Return the `docs` or `configs` directory, which is inside the package when installed from a wheel."""
-    home = Path(__file__).resolve().parents[2]
-    inside = home / "assent" / "shipped" / folder
-    return inside if inside.is_dir() else home / folder
 
 
 @click.command()

@@ -9,9 +9,9 @@ import click
 from msgspec import Struct
 
 from assent._client.cluster_status import ClusterStatus, NodeHeard, cluster_status
-from assent._device.joining.awaited import awaited
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.joining.status import awaited
 from assent.cli.output import Output
 from assent.cli.quarantine import head_lines
 from assent.events import Level

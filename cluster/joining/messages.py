@@ -21,7 +21,6 @@ from cluster.roster.roster import Name, NameOrNone, RosterError
 __all__ = [
     "JOINING_VERSION",
     "MAX_DEVICES",
-    "OVER",
     "TROUBLE",
     "Heard",
     "Said",
@@ -78,9 +77,6 @@ TROUBLE: dict[str, str] = {
     ),
 }
 """The message that a device displays for each error code."""
-
-OVER = frozenset({"other-plan", "began-anew", "words-differ"})
-"""The error codes that abort the pairing and void the approvals given so far."""
 
 assert set(TROUBLE) == set(get_args(Trouble)) - {""}
 

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 
 from msgspec import Struct
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.joining.messages import (
     JOINING_VERSION,
-    OVER,
     TROUBLE,
     Heard,
     Said,
@@ -29,17 +30,26 @@ __all__ = ["Agreed", "Me", "PairingOver", "NameTaken", "Participant", "read_hear
 class PairingOver(Refused):
     """The pairing was aborted and must be restarted, with a new invitation if an owner rejected it."""
 
-    def __init__(self, text: str, code: str) -> None:
-        super().__init__(text)
-        self.code = code
-
 
 class NameTaken(Refused):
     """Another device joined under this name first. `names` lists the names in use."""
 
     def __init__(self, text: str, names: tuple[str, ...]) -> None:
-        super().__init__(text)
+        super().__init__(text, code="name-taken")
         self.names = names
+
+
+_ERRORS: dict[str, Callable[[str], Refused]] = {
+    "unreadable": partial(Refused, code="pairing-unreadable"),
+    "version": partial(Refused, code="pairing-version"),
+    "early": partial(Refused, code="pairing-not-ready"),
+    "expired": partial(Refused, code="invitation-expired"),
+    "full": partial(Refused, code="pairing-full"),
+    "unfit": partial(Refused, code="pairing-conflict"),
+    "other-plan": partial(PairingOver, code="pairing-restarted"),
+    "began-anew": partial(PairingOver, code="device-restarted"),
+    "words-differ": partial(PairingOver, code="pairing-rejected"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,11 +195,11 @@ def read_heard(answer: bytes) -> Heard:
             code="unreadable-reply",
         ) from None
     if heard.version != JOINING_VERSION:
-        raise PeerError(TROUBLE["version"])
+        raise PeerError(TROUBLE["version"], code="pairing-version")
     if heard.trouble:
         who = "one device" if not heard.who or could_be_words(heard.who) else heard.who
         text = TROUBLE[heard.trouble].format(who=who)
         if heard.trouble == "name":
             raise NameTaken(text, heard.names)
-        raise PairingOver(text, heard.trouble) if heard.trouble in OVER else Refused(text)
+        raise _ERRORS[heard.trouble](text)
     return heard

@@ -21,7 +21,7 @@ __all__ = [
     "TREASURER",
     "PairingSetup",
     "Wish",
-    "is_ready",
+    "built_in_name",
     "make_plan",
     "ready_policy",
 ]
@@ -160,9 +160,12 @@ def ready_policy(profile: str, name: str, roster: Roster) -> str:
     return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
 
 
-def is_ready(set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]) -> bool:
-    """Return True if `text` is a built-in policy that this program would give the node in this set-up."""
+def built_in_name(
+    set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]
+) -> str:
+    """Return the name of the built-in policy that `text` is for this node and set-up, or "" if it is none."""
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
-        return False  # there are too few treasurers to approve a payment
-    return text in {ready_policy(profiles[kind], node.name, roster) for kind in SET_UPS.get(set_up, ())}
+        return ""  # there are too few treasurers to approve a payment
+    names = SET_UPS.get(set_up, ())
+    return next((name for name in names if text == ready_policy(profiles[name], node.name, roster)), "")

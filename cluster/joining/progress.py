@@ -1,4 +1,4 @@
-"""How far a device that joins has come: after an interruption the same command, or the same page, goes on."""
+"""The stored progress of a device in a pairing, from which an interrupted command or page resumes."""
 
 from __future__ import annotations
 
@@ -6,24 +6,21 @@ from msgspec import Struct
 
 from cluster.joining.participant import Agreed
 
-__all__ = ["OFTEN", "PROGRESS_VERSION", "Progress"]
+__all__ = ["PROGRESS_VERSION", "Progress"]
 
 PROGRESS_VERSION = 1
-"""The version of what is written down."""
-
-OFTEN = 3
-"""After so many openings without words the owner is warned."""
+"""The version of the stored format."""
 
 
 class Progress(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device that joins: its invitation, and what its owner did already."""
+    """A device's invitation, and the steps that its owner has completed."""
 
     version: int
     invitation: str = ""
     on_paper: bool = False
-    """Two words were typed back from the sheet."""
+    """True once the owner has typed back two words of the seed phrase."""
     unanswered: int = 0
-    """How often it opened and no words came: somebody may be trying until they fit."""
+    """How many openings this device has revealed since its owner last approved a plan."""
     agreed: Agreed | None = None
     accepted: bool = False
-    """Roster and policy are in force here."""
+    """True once the roster and the policy are stored and active on this device."""

@@ -1,7 +1,7 @@
-"""The wallet that the words covered, and the same one again where its key could not be made.
+"""The charters of a paired wallet: the approved one, and its replacements in case key generation fails.
 
-A key generation that failed may have used up the members' host keys of its index, so the next try takes the next ones.
-Nothing in it is anybody's choice: each device derives it from the wallet that its owner agreed to.
+A failed key generation may have used up the members' host keys at its index, so each retry uses the next index. No
+party chooses anything in a retry: every device derives it from the charter that its owner approved.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ MOST_TRIES = 4
 
 
 def tries(charter: Charter, roster: Roster) -> dict[bytes, Charter]:
-    """What may be proposed of one agreed wallet, in order, each by its digest (32 bytes)."""
-    found: dict[bytes, Charter] = {}
+    """Return the charters that may be proposed for an approved wallet, in order, keyed by digest."""
+    charters: dict[bytes, Charter] = {}
     while True:
-        found[subject := digest(encode(charter))] = charter
-        if len(found) == MOST_TRIES:
-            return found
+        charters[subject := digest(encode(charter))] = charter
+        if len(charters) == MOST_TRIES:
+            return charters
         charter = replace(
             charter,
             wallet_id=tagged_hash("assent/joining/again", subject),

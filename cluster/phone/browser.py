@@ -100,9 +100,9 @@ class BrowserPhone:
         """Return the response to the gateway's challenge."""
         return self.phone.greet(plain(challenge))
 
-    async def letter(self, message: Any) -> None:
+    async def receive(self, message: Any) -> None:
         """Process a message from the gateway."""
-        await self.phone.letter(plain(message))
+        await self.phone.receive(plain(message))
 
     async def tick(self) -> int:
         """Run the timers that are due, and return the milliseconds until the next call."""

@@ -1,67 +1,64 @@
-"""What follows by itself once all owners agreed: the phone's yes to the key, and a copy of the backup read again."""
+"""The phone's driver for the key generation that follows a pairing."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
-
-from cluster.errors import StateError, Waiting
+from cluster.admin.requests import ConfirmCopy, GetBackup
+from cluster.joining.keygen import Approve, ConfirmBackup, Finish, Keygen, NodeView, Wait, first_address
 from cluster.joining.plan import Read
-from cluster.node.owner_commands import Answer, CopyShown
-from cluster.node.plans import Plan, Stage
+from cluster.messages.states import Stage
 from cluster.phone.node import PhoneNode
 from cluster.phone.world import Journal, World
 from cluster.wallets.backup import read_backup
-from taproot import RECEIVE, WalletPath
+from cluster.wallets.wallet import Wallet
 
-__all__ = ["BACKUP", "made"]
+__all__ = ["BACKUP", "generate_key"]
 
 BACKUP = "backup/"
-"""Before a wallet's name: where its backup lies in the journal."""
+"""The journal key prefix, followed by a wallet's name, of its backup."""
 
-PATIENCE_MS = 600_000
-LOOK_MS = 100
-
-_MADE = frozenset({Stage.MADE, Stage.COPIED, Stage.COMPLETE})
+POLL_MS = 100
 
 
-async def made(node: PhoneNode, read: Read, journal: Journal, world: World) -> dict[str, object]:
-    """Have the wallet that the words covered made; its first address, and its backup. The node's share is lent.
+async def generate_key(node: PhoneNode, plan: Read, journal: Journal, world: World) -> dict[str, object]:
+    """Take part in generating the approved wallet's key, and return its name, first address and backup.
 
-    Raises:
-        Waiting: another device did not do its part yet; the same act goes on.
+    The node's seed must be unlocked. Raises the errors of `Keygen.step`; calling again after Waiting resumes.
     """
+    keygen = Keygen(plan)
+    while True:
+        now = world.now()
+        match keygen.step(_view(node, now.wall_ms), now.monotonic_ms):
+            case Wait(awaited, is_new):
+                if is_new:
+                    world.tell("progress", {"what": f"waiting for {awaited.value}"})
+                await world.pause(POLL_MS)
+            case Approve(subject):
+                await node.approve_wallet(subject)
+            case ConfirmBackup():
+                wallet = await _store_backup(node, keygen, journal)
+                await node.call(ConfirmCopy(wallet.wallet_id, wallet.acknowledgement))
+            case Finish():
+                wallet = await _store_backup(node, keygen, journal)
+                backup = journal.things[BACKUP + keygen.wallet_name].decode()
+                return {"wallet": keygen.wallet_name, "address": first_address(wallet), "backup": backup}
 
-    def plan() -> Plan | None:
-        return node.node.plan(read.wallet)
 
-    async def until(done: Callable[[Plan], bool], what: str) -> Plan:
-        end_ms = world.now().monotonic_ms + PATIENCE_MS
-        world.tell("progress", {"what": f"waiting for {what}"})
-        while (found := plan()) is None or not done(found):
-            if found is not None and found.stage in {Stage.FAILED, Stage.DECLINED}:
-                raise StateError(
-                    f"the key was not made ({found.code or found.stage}): begin anew with `assent start`"
-                )
-            if world.now().monotonic_ms > end_ms:
-                raise Waiting(f"{what} did not come yet: are the other devices on? Go on to try again")
-            await world.pause(LOOK_MS)
-        return found
+def _view(node: PhoneNode, wall_ms: int) -> NodeView:
+    plans = node.node.keygen.plans
+    return NodeView(
+        proposed=frozenset(
+            subject
+            for subject, plan in plans.items()
+            if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= wall_ms
+        ),
+        stages={subject: plan.stage for subject, plan in plans.items()},
+        failure_codes={subject: plan.code for subject, plan in plans.items()},
+    )
 
-    found = await until(lambda one: True, "the proposal of the wallet")
-    if found.stage is Stage.PROPOSED:
-        await node.running.do(lambda now, entropy: node.node.answer(Answer(read.wallet, True), now, entropy))
-    await until(lambda one: one.stage in _MADE, "the key")
-    name = read.charter.name
-    text = str((await node.ask({"do": "backup", "wallet": name}))["file"])
-    await journal.commit(things={BACKUP + name: text.encode()})
-    _, wallet = read_backup(journal.things[BACKUP + name])
-    shown = CopyShown(wallet.wallet_id, wallet.acknowledgement)
-    with suppress(StateError):
-        await node.running.do(lambda now, entropy: node.node.answer(shown, now, entropy))
-    await until(lambda one: one.stage is Stage.COMPLETE, "the other devices' copies")
-    text = str(
-        (await node.ask({"do": "backup", "wallet": name}))["file"]
-    )  # now with everybody's acknowledgement
-    await journal.commit(things={BACKUP + name: text.encode()})
-    return {"wallet": name, "address": wallet.public.address(WalletPath(RECEIVE, 0)), "backup": text}
+
+async def _store_backup(node: PhoneNode, keygen: Keygen, journal: Journal) -> Wallet:
+    """Store the wallet's backup, and return the wallet as read back from the journal."""
+    key = BACKUP + keygen.wallet_name
+    backup = await node.call(GetBackup(keygen.wallet_name))
+    await journal.commit(things={key: backup.file.encode()})
+    return keygen.check_backup(read_backup(journal.things[key])[1])

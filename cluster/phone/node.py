@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 
 from cluster.admin.facts import called, text_of
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
+from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
 from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
@@ -32,6 +34,8 @@ from cluster.wallets.wallet import Wallet
 from curve import blind
 
 __all__ = ["ANCHOR", "LENT_MS", "PhoneNode", "new_anchor"]
+
+R = TypeVar("R", bound=Struct)
 
 LENT_MS = 5 * 60_000
 """How long the share stays unlocked for an approved payment that the other nodes have not signed yet."""
@@ -134,31 +138,33 @@ class PhoneNode:
                 return {"lent_ms": HELD_MS}
             if request.get("do") == "copy":
                 wallet = called(text_of(request, "wallet"), self.wallets)
-                request = {
-                    "do": "copy",
-                    "wallet_id": wallet.wallet_id.hex(),
-                    "acknowledgement": wallet.acknowledgement.hex(),
-                }
+                request = ConfirmCopy(wallet.wallet_id, wallet.acknowledgement).to_json()
             return await self._proven(request)
+
+    async def call(self, request: Request[R]) -> R:
+        """Handle a typed request that needs no proof of ownership, and return its typed reply."""
+        return request.parse_reply(await self._answered(request.to_json()))
+
+    async def approve_wallet(self, subject: bytes) -> None:
+        """Approve the proposed wallet with this charter digest. The seed must be unlocked."""
+        await self._proven(Decide(subject, True).to_json())
 
     async def approve_typed(self, request_id: bytes) -> None:
         """Approve a payment that was entered on this phone. The seed must be unlocked.
 
         The request's number is filled in, because this phone is the device that displays it.
         """
-        await self._proven(
-            {"do": "answer", "id": request_id.hex(), "yes": True, "number": request_number(request_id)}
-        )
+        await self._proven(Decide(request_id, True, request_number(request_id)).to_json())
 
     async def _proven(self, request: Mapping[str, object]) -> dict[str, object]:
-        challenge = await self._answered({"do": "challenge"})
-        return await self._answered(proof_of({**request, **challenge}, self.identity.sign))
+        challenge = (await self.call(GetChallenge())).challenge
+        return await self._answered(proof_of({**request, "challenge": challenge}, self.identity.sign))
 
-    async def letter(self, message: bytes) -> None:
+    async def receive(self, message: bytes) -> None:
         """Process a message from the gateway: either one for this node, or a copy of another node's verdict."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         if not is_verdict(msg):
-            await self.running.letter(message)
+            await self.running.receive(message)
         elif self._others.receive(SignedMessage(msg, signature)):
             self._world.tell("step", {})
 
@@ -169,12 +175,13 @@ class PhoneNode:
 
     async def papers(self) -> Papers:
         """Return everything except the seed that is needed to restore this phone."""
-        files = [await self._answered({"do": "backup", "wallet": one.charter.name}) for one in self.wallets]
+        files = [(await self.call(GetBackup(wallet.charter.name))).file for wallet in self.wallets]
         policies = [
-            (place, one.text, one.base) for place, one in sorted(self.node.policies.profiles.kept.items())
+            (wallet_id, policy.text, policy.base)
+            for wallet_id, policy in sorted(self.node.policies.profiles.kept.items())
         ]
-        used = tuple((one.wallet_id, *one.next_indexes) for one in self.wallets)
-        return Papers(self._roster_exact, tuple(str(one["file"]) for one in files), tuple(policies), used)
+        used = tuple((wallet.wallet_id, *wallet.next_indexes) for wallet in self.wallets)
+        return Papers(self._roster_exact, tuple(files), tuple(policies), used)
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:
@@ -222,12 +229,18 @@ class PhoneNode:
         return 1 if is_deriving else again_ms
 
     def _needs_share(self) -> bool:
-        if self._borrowers or any(plan.stage in _MAKING for plan in self.node.keygen.plans.values()):
+        if self._borrowers or self._is_generating_key():
             return True
         if self._world.now().monotonic_ms < self._held_until_ms:
             return True
         is_approved = any(ticket.judgement.approves for ticket in self.node.signing.tickets.live())
         return is_approved and self._world.now().monotonic_ms < self._lent_until_ms
+
+    def _is_generating_key(self) -> bool:
+        # An attempt that timed out stays in its stage, but is obsolete once a retry has made the wallet.
+        made = {wallet.charter.name for wallet in self.wallets}
+        plans = self.node.keygen.plans.values()
+        return any(plan.stage in _MAKING and plan.charter.name not in made for plan in plans)
 
     async def _answered(self, request: Mapping[str, object]) -> dict[str, object]:
         def act(now: Now, entropy: bytes) -> tuple[object, Step | None]:

@@ -1,216 +1,211 @@
-"""A phone at the table, by the same rules as a command: its owner compares words, and the yes is on the disk first."""
+"""The phone's driver for the pairing state machine: it uses the gateway, the journal and the page."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from msgspec.structs import replace
 
-from cluster.errors import ClusterError, ConfigError, PeerError, StateError
+from cluster.errors import ClusterError, PeerError, StateError
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
-from cluster.joining.participant import Me, PairingOver, Participant, read_heard
+from cluster.joining.pairing import (
+    Abort,
+    Accept,
+    ApprovalsMissing,
+    Compare,
+    DevicesPresent,
+    Done,
+    Notice,
+    Pairing,
+    Send,
+    ServerSilent,
+    check_network,
+)
+from cluster.joining.participant import Me, read_heard
 from cluster.joining.plan import Read
-from cluster.joining.progress import OFTEN, PROGRESS_VERSION, Progress
-from cluster.joining.summary import are_words, policy_words, strange_policies
+from cluster.joining.progress import PROGRESS_VERSION, Progress
+from cluster.joining.summary import custom_policies, policy_words
+from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
 from cluster.phone.world import Journal, World
-from cluster.settings.files import profile_of_text
+from cluster.records.journal import RosterRecord, note
+from cluster.records.log import NO_WALLET, Record
+from cluster.settings.files import profile_of_text, profile_of_texts
 
-__all__ = ["JOINING", "Pairing", "look", "progress_of"]
+__all__ = ["JOINING", "PhonePairing", "look", "progress_of"]
 
 JOINING = "joining"
-"""Under which name the progress lies in the journal."""
+"""The journal key of the pairing progress."""
 
-ROUND_MS = 250
-"""How often the table is asked what is new."""
+POLL_MS = 250
 
-TOLD_ROUNDS = 20
-"""So often a phone tries to say that it has written all down; then it goes on without an answer."""
+NOTIFY_ATTEMPTS = 20
+"""How many times the phone tries to tell the server that it has stored the plan, before it continues anyway."""
 
 
 def progress_of(journal: Journal) -> Progress:
-    """How far this phone has come; StateError where that makes no sense."""
+    """Return the stored pairing progress. Raise StateError if it is malformed or of another version."""
     raw = journal.things.get(JOINING)
     if not raw:
         return Progress(PROGRESS_VERSION)
-    try:
-        return decode(raw, Progress)
-    except ValueError:
-        raise StateError("what this phone remembers of its joining makes no sense") from None
+    with suppress(ValueError):
+        progress = decode(raw, Progress)
+        if progress.version == PROGRESS_VERSION:
+            return progress
+    raise StateError(
+        "this phone's pairing progress is damaged or from another version; update the app",
+        code="unreadable-storage",
+    )
+
+
+async def look(world: World, invitation: Invitation) -> Heard:
+    """Return the state of a pairing without joining it. Raise ClusterError if it cannot be joined."""
+    reply = read_heard(await _ask(world, invitation, b""))
+    check_network(reply.network)
+    return reply
 
 
 async def _ask(world: World, invitation: Invitation, message: bytes) -> bytes:
     seal = PairingSeal(invitation.secret)
-    answer = seal.read_answer(
-        await world.ask_table(invitation.where, seal.question(message, world.random(NONCE_BYTES)))
-    )
-    if answer is None:
-        raise PeerError("the answer is not of who made this invitation: open a new one")
-    return answer
+    request = seal.question(message, world.random(NONCE_BYTES))
+    reply = seal.read_answer(await world.ask_table(invitation.where, request))
+    if reply is None:
+        raise PeerError("the reply failed authentication; ask for a new invitation", code="unreadable-reply")
+    return reply
 
 
-async def look(world: World, invitation: Invitation) -> Heard:
-    """Who is there, before anything is made; PeerError, Refused, or ConfigError in one line."""
-    heard = read_heard(await _ask(world, invitation, b""))
-    if heard.network == "mainnet":
-        raise ConfigError("mainnet means real money, and this is young: take signet, testnet4 or regtest")
-    return heard
-
-
-class Pairing:
-    """One phone's way through a set-up."""
+class PhonePairing:
+    """One phone's part in a pairing."""
 
     def __init__(
-        self, world: World, journal: Journal, me: Me, invitation: Invitation, ready: Mapping[str, str]
+        self, world: World, journal: Journal, me: Me, invitation: Invitation, built_in: Mapping[str, str]
     ) -> None:
-        """Take a seat, or the one that an interruption left; `ready` has the texts of the ready profiles, by name."""
-        self._world, self._journal, self._invitation, self._ready = world, journal, invitation, ready
-        self.progress = replace(progress_of(journal), invitation=str(invitation))
-        if self.progress.agreed is not None:
-            self.seat = Participant.again(invitation.meeting, me, profile_of_text, self.progress.agreed)
-        else:
-            self.seat = Participant(invitation.meeting, me, profile_of_text, world.random(32))
-        self._was_wrong = False
+        """Begin or resume a pairing. `built_in` has the text of each built-in policy, by name."""
+        self._world, self._journal, self._invitation, self._built_in = world, journal, invitation, built_in
+        progress = replace(progress_of(journal), invitation=str(invitation))
+        self._machine = Pairing.begin(me, progress, world.random(32), profile_of_text)
 
-    async def sit(self) -> dict[str, object]:
-        """Wait until all are there; what the owner is to compare. `agreed` where that was done before."""
-        if self.progress.agreed is not None:
-            return {"agreed": True, **self._plan()}
-        told: tuple[str, ...] = ()
-        is_first, is_counted = True, False
-        while self.seat.words is None:
-            if self.seat.read is not None and not is_counted:
-                # Counted before the opening leaves: a liar who hides the words could else try until they fit.
-                await self._keep(unanswered=self.progress.unanswered + 1)
-                is_counted = True
-            await self._exchange(is_first=is_first)
-            is_first = False
-            heard = self.seat.heard
-            if heard is not None and heard.names != told:
-                told = heard.names
-                self._world.tell("table", {"names": list(told), "wanted": heard.wanted})
-            await self._world.pause(ROUND_MS)
-        tries = self.progress.unanswered
-        await self._keep(unanswered=0)
-        words = {"common": list(self.seat.words.common), "own": list(self.seat.own)}
+    async def join(self) -> dict[str, object]:
+        """Wait for all devices, and return the plan and codes to compare. After an approval, return only the plan."""
+        plan = self._machine.participant.read
+        if plan is not None and self._machine.progress.agreed is not None:
+            return {"agreed": True, **self._describe(plan)}
+        comparison = await self._run()
+        assert isinstance(comparison, Compare)  # nothing is approved yet
         return {
             "agreed": False,
-            **self._plan(),
-            **words,
-            "asked": self._asked(),
-            "tries": tries if tries > OFTEN else 0,
+            **self._describe(comparison.plan),
+            "common": list(comparison.common_words),
+            "own": list(comparison.own_code),
+            "asked": list(comparison.asked),
+            "tries": comparison.suspicious_openings,
+            "one_owner": comparison.assumes_one_owner,
         }
 
-    async def agree(self, typed: Mapping[str, str]) -> str:
-        """The owner typed what other screens show: "" once that is on the disk, or whose words were wrong.
+    async def approve(self, codes: Mapping[str, str]) -> Read | str:
+        """Check the typed codes and finish the pairing. Return the plan, or the name of a device to retype the code of.
 
         Raises:
-            PairingOver: they were wrong twice. Nobody may try until they fit.
+            PairingOver: a code was wrong twice, or another device aborted the pairing.
         """
-        if self.progress.agreed is not None:
-            return ""
-        wrong = next(
-            (name for name, words in self.seat.asked if not are_words(typed.get(name, ""), words)), ""
-        )
-        if wrong and self._was_wrong:
-            await self.differ()
-            raise PairingOver(
-                f"{wrong} shows other words: somebody may stand between the devices. No wallet was made, and nothing "
-                "can be lost. Begin anew with `assent start`",
-                "words-differ",
+        action = await self._run()
+        if isinstance(action, Compare):
+            asked = action.asked
+            wrong = next(
+                (name for name in asked if not self._machine.enter_code(name, codes.get(name, ""))), ""
             )
-        self._was_wrong = bool(wrong)
-        if not wrong:
-            await self._keep(agreed=self.seat.agree())  # before it leaves
-        return wrong
+            action = await self._run()
+            if isinstance(action, Compare):
+                return wrong
+        await self._notify(action.message)
+        return action.plan
 
-    async def differ(self) -> None:
-        """The owner says no: this ends it for everybody."""
-        self.seat.refuses = True
+    async def reject(self) -> None:
+        """Reject the plan, which aborts the pairing on all devices."""
+        self._machine.reject()
         with suppress(ClusterError):
-            await self._exchange()
-        await self._keep(agreed=None, invitation="")
+            await self._run()
+        self._journal.check()
 
-    async def all_agreed(self) -> Read:
-        """Wait for everybody's yes; what they agreed to."""
-        told: tuple[str, ...] = ()
+    async def _run(self) -> Compare | Done:
+        """Step the machine until it needs the owner or is done."""
+        pause_ms = 0
         while True:
-            await self._exchange()
-            if not self.seat.missing:
-                break
-            if self.seat.missing != told:
-                told = self.seat.missing
-                self._world.tell("progress", {"what": f"waiting for the yes at {', '.join(told)}"})
-            await self._world.pause(ROUND_MS)
-        assert self.seat.read is not None
-        return self.seat.read
+            step = self._machine.step()
+            if step.store is not None:
+                await self._journal.commit(things={JOINING: encode(step.store)})
+            for notice in step.notices:
+                self._show(notice)
+            match step.action:
+                case Send(message):
+                    await self._world.pause(pause_ms)
+                    await self._exchange(message)
+                    pause_ms = POLL_MS
+                case Accept(plan, progress):
+                    await self._journal.commit(self._first_records(plan), {JOINING: encode(progress)})
+                    self._machine.accepted()
+                case Abort(error):
+                    raise error
+                case action:
+                    return action
 
-    def accepted(self) -> dict[str, bytes]:
-        """What is to be committed together with roster and policy."""
-        self.progress = replace(self.progress, accepted=True)
-        return {JOINING: encode(self.progress)}
+    async def _exchange(self, message: bytes) -> None:
+        try:
+            reply = await _ask(self._world, self._invitation, message)
+        except PeerError as error:
+            self._machine.no_reply(error)
+        else:
+            self._machine.receive(reply)
 
-    async def tell(self) -> None:
-        """Let the first device know that this one has written all down; it may have gone on already."""
-        self.seat.kept = True
-        for _ in range(TOLD_ROUNDS):
-            try:
-                return await self._exchange(is_first=True)
-            except PeerError:
-                await self._world.pause(ROUND_MS)
-            except ClusterError:
-                return None
-        return None
+    async def _notify(self, message: bytes) -> None:
+        for _ in range(NOTIFY_ATTEMPTS):
+            with suppress(PeerError):
+                await _ask(self._world, self._invitation, message)
+                return
+            await self._world.pause(POLL_MS)
 
-    # Inside.
+    def _first_records(self, plan: Read) -> Sequence[Record]:
+        """Return the records of the roster and, for a node, of its policy."""
+        now_ms = self._world.now().wall_ms
+        records = [note(RosterRecord(now_ms, plan.plan.roster))]
+        if self._machine.participant.me.part.role == "node":
+            profiles, policy = Profiles(profile_of_texts, plan.roster.network), plan.plan.policies[plan.place]
+            records.append(note(profiles.adopt(Texts(policy), NO_WALLET, at_ms=now_ms, policy_ms=now_ms)))
+        return records
 
-    def _asked(self) -> list[str]:
-        return [name for name, _ in self.seat.asked]
+    def _show(self, notice: Notice) -> None:
+        match notice:
+            case DevicesPresent(names, expected):
+                self._world.tell("table", {"names": list(names), "wanted": expected})
+            case ApprovalsMissing(names):
+                what = f"waiting for the confirmation codes to be typed on {', '.join(names)}"
+                self._world.tell("progress", {"what": what})
+            case ServerSilent():
+                self._world.tell("progress", {"what": "the first device does not answer; retrying"})
+            case _:
+                pass  # the page warns of repeated openings next to the codes
 
-    def _plan(self) -> dict[str, object]:
-        read = self.seat.read
-        assert read is not None
-        strange = strange_policies(read, self._ready)
+    def _describe(self, plan: Read) -> dict[str, object]:
+        custom = custom_policies(plan, self._built_in)
         policies = [
             {
                 "name": node.name,
-                "lines": strange[node.name].splitlines()
-                if node.name in strange
+                "lines": custom[node.name].splitlines()
+                if node.name in custom
                 else list(policy_words(profile)),
-                "foreign": node.name in strange,
+                "foreign": node.name in custom,
             }
-            for node, profile in zip(read.roster.nodes, read.profiles, strict=True)
+            for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True)
         ]
         return {
-            "wallet": read.charter.name,
-            "threshold": read.charter.t,
-            "names": [node.name for node in read.roster.nodes],
-            "people": [{"name": one.name, "roles": list(one.roles)} for one in read.roster.people],
-            "network": read.roster.network,
+            "wallet": plan.charter.name,
+            "threshold": plan.charter.t,
+            "names": [node.name for node in plan.roster.nodes],
+            "people": [{"name": person.name, "roles": list(person.roles)} for person in plan.roster.people],
+            "network": plan.roster.network,
             "policies": policies,
         }
-
-    async def _exchange(self, *, is_first: bool = False) -> None:
-        """Say all and hear all; a line that is down for a while costs nothing."""
-        try:
-            answer = await _ask(self._world, self._invitation, self.seat.send())
-        except PeerError:
-            if is_first:
-                raise
-            return
-        try:
-            self.seat.receive(answer)
-        except PairingOver as over:
-            # What all agreed to and stands on this disk no table can end.
-            if not self.progress.accepted:
-                again = "" if over.code == "words-differ" else self.progress.invitation
-                await self._keep(agreed=None, invitation=again)
-            raise
-
-    async def _keep(self, **changes: object) -> None:
-        self.progress = replace(self.progress, **changes)
-        await self._journal.commit(things={JOINING: encode(self.progress)})

@@ -170,7 +170,9 @@ class Paying:
         end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:
             tickets, now_ms = node.node.signing.tickets, self.world.now().wall_ms
-            refused = [one for one in tickets.whole.values() if one.said_no and one.expires_at_ms >= now_ms]
+            refused = [
+                known for known in tickets.whole.values() if known.said_no and known.expires_at_ms >= now_ms
+            ]
             arrived, since = self.journal.records[since:], len(self.journal.records)
             request_ids = (
                 *(ticket.request_id for ticket in tickets.live() if ticket.psbt_id == wanted),

@@ -71,10 +71,10 @@ class PhonePerson:
             await self.running.do(lambda now, entropy: self.person.look(None, now, entropy))
         return await self.running.tick()
 
-    async def letter(self, message: bytes) -> None:
+    async def receive(self, message: bytes) -> None:
         """Process a signed message, and notify the page of changes, most of which are not stored as records."""
         before = self._shown()
-        await self.running.letter(message)
+        await self.running.receive(message)
         if self._shown() != before:
             self._world.tell("step", {})
 
@@ -116,7 +116,9 @@ class PhonePerson:
             case "open":
                 return {
                     "open": [
-                        self._describe(one) for one in self.person.views.values() if one.state not in _ENDED
+                        self._describe(view)
+                        for view in self.person.views.values()
+                        if view.state not in _ENDED
                     ]
                 }
             case "others":
@@ -166,7 +168,9 @@ class PhonePerson:
             "name": self.roster.name_of(self.identity.public),
             "network": self.roster.network,
             "records": len(self._journal.records),
-            "wallets": to_builtins([wallet_facts(one, "complete") for one in self.person.wallets.values()]),
+            "wallets": to_builtins(
+                [wallet_facts(wallet, "complete") for wallet in self.person.wallets.values()]
+            ),
             "pending": len(self._open()),
             "unread": {one.hex(): code for one, code in self.person.unread.items()},
             "trouble": self.person.trouble,

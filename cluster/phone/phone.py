@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
 from cluster.joining.gateway import GatewayLink, answer_to
 from cluster.joining.invitation import Invitation
-from cluster.joining.plan import Read
-from cluster.judge.profiles import Profiles, Texts
+from cluster.joining.pairing import check_name
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.phone.device import (
@@ -23,18 +22,17 @@ from cluster.phone.device import (
     sealed,
     unsealed,
 )
-from cluster.phone.keygen import made
+from cluster.phone.keygen import generate_key
 from cluster.phone.node import PhoneNode, new_anchor
-from cluster.phone.pairing import JOINING, Pairing, look, progress_of
+from cluster.phone.pairing import JOINING, PhonePairing, look, progress_of
 from cluster.phone.parcel import Parcel, packed, read_parcel, unpacked
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
 from cluster.phone.world import ROUND_TRIP, Journal, World, called
-from cluster.records.journal import RosterRecord, note, read
-from cluster.records.log import NO_WALLET, Record
-from cluster.roster.roster import NAME, Roster
-from cluster.settings.files import profile_of_texts
+from cluster.records.journal import RosterRecord, read
+from cluster.records.log import Record
+from cluster.roster.roster import Roster
 
 if TYPE_CHECKING:
     from cluster.phone.airgap import Carrying
@@ -57,7 +55,7 @@ class Phone:
         self._world, self._ready = world, ready
         self.journal = Journal(world, records, things)
         self._running: PhoneNode | PhonePerson | None = None
-        self._pairing: Pairing | None = None
+        self._pairing: PhonePairing | None = None
         self._paying: Paying | None = None
         self._carrying: Carrying | None = None
         self._unlocked_at = world.now()
@@ -95,7 +93,7 @@ class Phone:
         """Generate this phone's seed, store it encrypted under the passkey, and return the seed phrase."""
         if device_of(self.journal) is not None:
             raise StateError("this phone already has a key", code="key-exists")
-        _check_name(name)
+        check_name(name)
         if role not in {"node", "person"}:
             raise UsageError(f"unknown role {role}; expected node or person")
         seed = Seed(self._world.random(32))
@@ -150,15 +148,17 @@ class Phone:
                 heard = await look(self._world, invitation)
                 device = replace(
                     device,
-                    name=_check_name(name or device.name),
+                    name=check_name(name or device.name),
                     network=heard.network,
                     door=invitation.where,
                 )
                 await self.journal.commit(things=keep_device(device))
-            self._pairing = Pairing(self._world, self.journal, me_of(device, seed), invitation, self._ready)
+            self._pairing = PhonePairing(
+                self._world, self.journal, me_of(device, seed), invitation, self._ready
+            )
         finally:
             seed.wipe()
-        return await self._pairing.sit()
+        return await self._pairing.join()
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
         """Approve the plan if the typed codes are right, then generate the wallet's key and return its first
@@ -167,21 +167,19 @@ class Phone:
         if self._pairing is None:
             raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
         seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
-        wrong = await self._pairing.agree(typed)
-        if wrong:
+        try:
+            plan = await self._pairing.approve(typed)
+            if isinstance(plan, str):
+                seed.wipe()
+                return {"wrong": plan}
+            running = await self._start(seed)
+        except BaseException:
             seed.wipe()
-            return {"wrong": wrong}
-        found = self._pairing.seat.read
-        if not self._pairing.progress.accepted:
-            found = await self._pairing.all_agreed()
-            await self._accept(found, self._pairing)
-        assert found is not None
-        await self._pairing.tell()
-        running = await self._start(seed)
+            raise
         result: Facts = {"wallet": "", "address": "", "backup": ""}
         if isinstance(running, PhoneNode):
             with running.lent(seed):
-                result = await made(running, found, self.journal, self._world)
+                result = await generate_key(running, plan, self.journal, self._world)
         else:
             seed.wipe()
         await self._upload_first_backup()
@@ -206,7 +204,7 @@ class Phone:
     async def differ(self) -> Facts:
         """Reject the plan, which aborts the pairing on all devices."""
         if self._pairing is not None:
-            await self._pairing.differ()
+            await self._pairing.reject()
         self._pairing = None
         return {}
 
@@ -297,10 +295,10 @@ class Phone:
         running = self._need_running()
         return answer_to(challenge, running.roster.coordinators[0].identity, running.identity)
 
-    async def letter(self, message: bytes) -> None:
+    async def receive(self, message: bytes) -> None:
         """Process a signed message from the gateway."""
         if self._running is not None:
-            await self._running.letter(message)
+            await self._running.receive(message)
 
     async def tick(self) -> int:
         """Lock the phone if it has been idle, and run timers. Return the milliseconds until the next call."""
@@ -334,22 +332,12 @@ class Phone:
         return self._running
 
     def _roster_exact(self) -> bytes:
-        record = next((one for one in self.journal.records if one.kind == "roster"), None)
+        record = next((record for record in self.journal.records if record.kind == "roster"), None)
         if record is None:
             return b""
         entry = read(record)
         assert isinstance(entry, RosterRecord)
         return entry.roster
-
-    async def _accept(self, found: Read, pairing: Pairing) -> None:
-        """Store the roster, the policy and the progress in one commit, so that they become active together."""
-        at_ms = self._world.now().wall_ms
-        records = [note(RosterRecord(at_ms, found.plan.roster))]
-        if self._device().role == "node":
-            profiles = Profiles(profile_of_texts, found.roster.network)
-            policy = Texts(found.plan.policies[found.place])
-            records.append(note(profiles.adopt(policy, NO_WALLET, at_ms=at_ms, policy_ms=at_ms)))
-        await self.journal.commit(records, pairing.accepted())
 
     async def _start(self, seed: Seed) -> PhoneNode | PhonePerson:
         if self._running is None:
@@ -367,12 +355,6 @@ class Phone:
             )
             self._world.connect(self._device().door)
         return self._running
-
-
-def _check_name(name: str) -> str:
-    if not NAME.fullmatch(name):
-        raise UsageError("a name is a-z, 0-9 and -, starts with a letter or digit, and has at most 31")
-    return name
 
 
 def _invitation_in(link: str) -> Invitation:

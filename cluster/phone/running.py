@@ -72,7 +72,7 @@ class Running:
                 await self._carry_out(step)
             return reply
 
-    async def letter(self, message: bytes) -> None:
+    async def receive(self, message: bytes) -> None:
         """Pass a message from the coordinator, prefixed with its signature, to the machine."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         await self.do(

@@ -24,7 +24,7 @@ const journal = new Journal(), table = new Table();
 const greet = (challenge) => taken(phone.greet(challenge));
 const line = new Line({
   greet,
-  letter: (message) => phone.letter(message).catch(stop),
+  letter: (message) => phone.receive(message).catch(stop),
   up: (up) => tell("line", { up }),
 });
 

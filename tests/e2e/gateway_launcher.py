@@ -17,7 +17,7 @@ from websockets.exceptions import WebSocketException
 from websockets.sync.client import ClientConnection, connect
 
 from assent._device import program
-from assent.cli.joining import join, pairing
+from assent._device.joining import driver, join
 from cluster.errors import PeerError
 from cluster.joining.gateway import PairingSeal, answer_to
 from cluster.process import serving_node
@@ -110,8 +110,8 @@ class GatewayPairingConnection:
 def main() -> None:
     """See the top."""
     url, *arguments = sys.argv[1:]
-    for module in (join, pairing):
-        module.connected = lambda invitation, endpoint="", socks="": GatewayPairingConnection(
+    for module in (join, driver):
+        module.connect = lambda invitation, endpoint="", socks="": GatewayPairingConnection(
             url, invitation.secret
         )
     program.program = lambda: [sys.executable, __file__, url]

@@ -20,7 +20,7 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_scr
 
 COMMON = r"\n    ([a-z ]+?) +on every screen"
 OWN = r"\n    ([a-z ]+?) +only on this one"
-ASKED = r"The two words that only (\S+) shows \(or no\): "
+ASKED = r"Confirmation code shown on (\S+) \(or no\): "
 QUICK = ("--kdf-memory", "19")
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 

@@ -16,7 +16,7 @@ def test_seven_commands_to_the_address(tmp_path: Path) -> None:
     try:
         assert devices.all_the_way("--set-up", "company").startswith("bcrt1p")
         assert len(devices.typed) == 7
-        assert "3 of 5 must agree" in devices.typed["anna"].screen
+        assert "3 of 5 devices must sign" in devices.typed["anna"].screen
         assert "anna (treasurer), ben (treasurer)" in devices.typed["home"].screen
         assert (
             len(

@@ -11,10 +11,10 @@ from e2e.terminals import Terminal
 
 pytestmark = pytest.mark.slow
 
-GOES = "import assent.cli.joining.join as it; it.finished = lambda *_, **__: exit(9)"
+GOES = "import assent._device.joining.join as it; it.finish_wallet = lambda *_, **__: exit(9)"
 """This device is switched off before it does its part."""
 
-HURRIES = "import assent._device.joining.finish as it; it.LIFE_S = 4"
+HURRIES = "import assent._device.joining.finish as it; it.PROPOSAL_LIFE_S = 4"
 """The owners have four seconds for the key, and not a day."""
 
 

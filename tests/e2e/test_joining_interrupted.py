@@ -54,7 +54,7 @@ def test_before_the_words_are_compared(devices: Devices) -> None:
     phone.see("on every screen")
     phone.kill()  # its opening is out, and lost
     phone = unlocks(devices, "phone", "join")
-    phone.see("phone began anew after the devices had met")
+    phone.see("phone restarted in the middle of the pairing")
     assert phone.end() == 4
     home.see("on every screen")
     home.type("no")
@@ -74,17 +74,17 @@ def test_after_the_yes(devices: Devices) -> None:
         own[name], asked[name] = at.see(OWN)[1], at.see(ASKED)[1]
     phone, home = devices.typed["phone"], devices.typed["home"]
     phone.type(own[asked["phone"]])
-    phone.see("waiting for the yes at: home")
+    phone.see("waiting for the confirmation codes to be typed on home")
     phone.kill()
     home.type(own[asked["home"]])
-    home.see("waiting for these devices")
+    home.see("waiting for phone to finish pairing")
     home.kill()  # every owner has said yes, and one device does not know
     assert "waiting for phone: `assent join` there" in devices.run("home", "status").stdout
-    assert "`assent join` goes on" in devices.run("phone", "status").stdout
+    assert "`assent join` resumes" in devices.run("phone", "status").stdout
     home = unlocks(devices, "home", "start")
-    home.see("waiting for these devices")
-    unlocks(devices, "phone", "join").see("making the key")
-    home.see("making the key")
+    home.see("waiting for phone to finish pairing")
+    unlocks(devices, "phone", "join").see("generating the key")
+    home.see("generating the key")
     home.kill()  # the processes go on
     unlocks(devices, "home", "start")
     assert len(devices.addresses()) == 1
@@ -96,7 +96,7 @@ def test_words_that_differ_end_it_for_all(devices: Devices) -> None:
     home, phone = devices.typed["home"], devices.typed["phone"]
     home.see(ASKED)
     home.type("guide dream")
-    home.answer("home|phone should show other words(?s:.*)" + ASKED, "no")
+    home.answer("not the code expected from phone(?s:.*)" + ASKED, "no")
     assert home.end() == 4
     assert "no wallet was made" in home.screen
     phone.see(ASKED)
@@ -113,7 +113,7 @@ def test_words_that_differ_end_it_for_all(devices: Devices) -> None:
 
 def test_a_stale_invitation_costs_nobody_a_seed_phrase(devices: Devices) -> None:
     at = devices.begin("phone", "join", f"127.0.0.1:{devices.port}/mdea-vflc-y5sx-gfzp-faqm-s256-u5ox")
-    at.see("nobody answers at 127.0.0.1")
+    at.see("no answer at 127.0.0.1")
     assert at.end() == 7
     at = devices.begin("phone", "join")
     at.answer("The invitation.*: ", "hello")

@@ -32,7 +32,7 @@ def test_two_at_once(devices: Devices) -> None:
     first.see("called")
     for command in (["start"], ["start", "--devices", "3"]):
         second = devices.begin("home", *command, *QUICK)
-        found = second.see("goes on here already|called")
+        found = second.see("is already running|called")
         second.kill()
         assert "already" in found[0], second.screen
     first.kill()
@@ -42,15 +42,15 @@ def test_one_for_the_other(devices: Devices) -> None:
     """Two owners who both begin; or one who goes on with the wrong command."""
     home = devices.start()
     phone = devices.join("phone")
-    phone.see("here: ")
+    phone.see("joined: ")
     phone.kill()
     home.kill()
     for name, other, first in (("phone", "start", "join"), ("home", "join", "start")):
         at = devices.begin(name, other, *QUICK)
-        found = at.see(f"`assent {first}` was interrupted here|: $")
+        found = at.see(f"`assent {first}` was interrupted in|: $")
         at.kill()
         assert "interrupted" in found[0], at.screen
     at = devices.begin("phone", "join", "--treasurer", *QUICK)
-    found = at.see("was made as a node|Passphrase: ")
+    found = at.see("was set up as a node|Passphrase: ")
     assert "node" in found[0], at.screen
     assert at.end() == 2

@@ -133,7 +133,10 @@ class Life:
         at = self.asked("pay", FRIEND, "21_000sat")
         self.phone.reads("home agrees")
         self.look("asked")
-        for script, said in ((FOREIGN, "does not open this phone's key"), (REPLAYED, "an earlier question")):
+        for script, said in (
+            (FOREIGN, "does not unlock this phone's key"),
+            (REPLAYED, "an earlier question"),
+        ):
             self.phone.run(script)
             self.phone.press("Approve")
             self.phone.reads(said)

@@ -94,7 +94,12 @@ def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):
     answer = world.visit(bundle)
     pocket.take(answer)
     other = world.visit(world.export(world.asks(label="other")))
-    wrong = {b"hello": "no bundle", bundle: "not an answer", answer[:-1]: "damaged", other: "another request"}
+    wrong = {
+        b"hello": "no bundle",
+        bundle: "not an answer",
+        answer[:-1]: "damaged",
+        other: "different request",
+    }
     for data, said in wrong.items():
         with pytest.raises(UsageError, match=said):
             pocket.take(data)

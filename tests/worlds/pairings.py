@@ -1,9 +1,11 @@
-"""Devices that meet in one process: seats, a table, and what a liar puts in their place."""
+"""Participants and a pairing server in one process."""
 
 from __future__ import annotations
 
 import os
+from contextlib import contextmanager
 
+import pytest
 from profiles.shipped import texts
 
 from assent._device.datadir import make_part
@@ -18,6 +20,14 @@ from cluster.settings.files import profile_of_text
 
 NET, DAY = "regtest", 24 * 3600 * 1000
 READY = {name: texts(name).text for pair in SET_UPS.values() for name in pair}
+
+
+@contextmanager
+def raises_code(kind: type[Exception], code: str, match: str | None = None):
+    """Assert that the block raises an error of this class and code."""
+    with pytest.raises(kind, match=match) as caught:
+        yield caught
+    assert caught.value.code == code
 
 
 def fresh_invitation() -> Invitation:
@@ -60,7 +70,7 @@ def table(
 
 
 def meet(at: PairingServer, *seats: Participant, rounds: int = 4, now_ms: int = 0) -> None:
-    """Each says what it has to say and hears the answer, in turns."""
+    """Let each participant in turn send its message and receive the reply."""
     for _ in range(rounds):
         for one in seats:
             one.receive(at.receive(one.send(), now_ms))

@@ -88,7 +88,7 @@ class SocketWorld:
                     speaking = asyncio.create_task(self._speak(self.line))
                     try:
                         async for message in self.line:
-                            await self.phone.letter(message)
+                            await self.phone.receive(message)
                     finally:
                         speaking.cancel()
             await asyncio.sleep(0.2)

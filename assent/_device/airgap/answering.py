@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import ClassVar, Literal
 
 from assent._device.airgap.signer import AirGappedSigner
+from assent._device.joining.air_gapped import participant_file
 from assent._device.joining.progress import Progress as PairingProgress
 from assent._device.joining.progress import forget, kept
 from assent._device.profile_files import profile_of
-from assent.cli.offline.participant import participant_file
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, one_line
 from cluster.joining.plan import Plan

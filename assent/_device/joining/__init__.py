@@ -1,1 +1,1 @@
-"""Set-up of a device by `assent start` and `assent join`."""
+"""The workflows that set up a device by pairing: `assent start`, `assent join` and `assent offline join`."""

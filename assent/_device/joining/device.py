@@ -1,8 +1,8 @@
-"""One device: its data directories, what is written there once all owners agreed, and its processes.
+"""A device that is being set up: its data directories, and what it stores once all owners have approved.
 
-The first device is three parties in three ordinary data directories: a node, and below it a coordinator and a client.
-Their seeds come from the node's by a one-way function, so that one sheet of words brings all three back, and the
-process that strangers reach never has the node's.
+The first device holds three parties, each in an ordinary data directory: a node and, below it, a coordinator
+and a client. Their seeds derive one-way from the node's, so one seed phrase restores all three, and the process
+that unauthenticated peers can reach never has the node's seed.
 """
 
 from __future__ import annotations
@@ -33,41 +33,41 @@ __all__ = ["Device", "clear_half_made", "name_beside"]
 
 
 def name_beside(name: str, role: str) -> str:
-    """What the first device's other party is called in the roster."""
+    """Return the roster name of the first device's coordinator or client."""
     return f"{name}-{role}"
 
 
 def clear_half_made(datadir: DataDir) -> None:
-    """Remove what an interruption left of a directory without a seed: its words were shown to nobody yet."""
-    left = (
+    """Remove the files of an interrupted creation that wrote no seed. Nobody has seen that seed phrase."""
+    leftovers = (
         datadir.config_file,
         public_file(datadir),
         anchor_path(datadir),
         *datadir.path.glob(f"{datadir.database.name}*"),
     )
-    for file in left:
+    for file in leftovers:
         file.unlink(missing_ok=True)
 
 
 def anchor_path(datadir: DataDir) -> Path:
-    """Where a new device's anchor is: beside its records, so that it starts without its peers after a restart.
+    """Return the path of a new device's anchor: next to its records, so that it can restart without its peers.
 
-    On another disk it would protect from an old copy of this one too; `assent doctor` asks for that later.
+    An anchor on another disk would also detect a rollback of this one, which `assent doctor` recommends later.
     """
     return datadir.root / f"{datadir.network}.anchor"
 
 
-def _check_same(party: Party, read: Read) -> None:
-    """StateError where another roster stands already: it is final."""
+def _check_same_roster(party: Party, read: Read) -> None:
+    """Raise StateError if the party has stored a different roster, which cannot be replaced."""
     if party.roster_exact != read.plan.roster:
         raise StateError(
-            f"{party.datadir.path}: another roster was accepted here already: make this device anew, in a new --datadir"
+            f"{party.datadir.path} already has a different roster; set up this device again in a new --datadir"
         )
 
 
 @dataclass(slots=True)
 class Device:
-    """A device whose owner is at the terminal; `seed` is the node's, and lives as long as this command."""
+    """An unlocked device during set-up. `seed` is the node's or approver's, and is held until the command ends."""
 
     datadir: DataDir
     role: str
@@ -77,27 +77,27 @@ class Device:
     cost: KdfCost
 
     def datadir_of(self, role: str) -> DataDir:
-        """Where a party lives: the node (or person) where it always did, the others below it."""
+        """Return a party's data directory. The coordinator's and client's are below the node's."""
         return self.datadir.beside(role) if role in BESIDE else self.datadir
 
     def seed_of(self, role: str) -> Seed:
-        """The seed of a party: the node's own, or one that tells nothing of it."""
+        """Return a party's seed. The coordinator's and client's reveal nothing about the node's."""
         return self.seed.beside(role) if role in BESIDE else self.seed
 
     def make(self, role: str = "", *, listen: str = "", bind: str = "", roles: tuple[str, ...] = ()) -> None:
-        """An ordinary data directory, as `assent init` makes it."""
+        """Create a party's data directory, as `assent init` does. The default is the device's own role."""
         role = role or self.role
-        place, seed = self.datadir_of(role), self.seed_of(role)
+        datadir, seed = self.datadir_of(role), self.seed_of(role)
         name = name_beside(self.name, role) if role in BESIDE else self.name
-        config = Config(role, name, place.network, bind=bind)
+        config = Config(role, name, datadir.network, bind=bind)
         if role == "node":
-            config = replace(config, anchor=new_anchor(str(anchor_path(place)), role, place))
+            config = replace(config, anchor=new_anchor(str(anchor_path(datadir)), role, datadir))
         part = make_part(config, seed, listen, roles)
         with anchored(config, seed):
-            make_datadir(place, config, seed, part, self.passphrase, self.cost)
+            make_datadir(datadir, config, seed, part, self.passphrase, self.cost)
 
     def rename(self, name: str) -> None:
-        """Give another name to a device that is in no plan yet; its keys, and so its sheet, stay."""
+        """Rename a device that is not in a plan yet. Its keys and seed phrase stay the same."""
         self.name = name
         self.settle(lambda config: replace(config, name=name))
         roles = () if self.role == "node" else self.part().roles
@@ -105,52 +105,54 @@ class Device:
         write_public(public_file(self.datadir), write_public_part(part, self.me.identity), replace=True)
 
     def part(self, role: str = "") -> PublicPart:
-        """A party's public part."""
+        """Return a party's public part. The default is the device's own role."""
         return read_public_part(self._file(role or self.role))
 
     def check_own(self, role: str) -> None:
-        """StateError unless the party that lives there has the keys that this device gives it."""
+        """Raise StateError unless the party in this role's directory has keys derived from this device's seed."""
         own = self.seed_of(role).keys(self.datadir.network).identity().public
         if self.part(role).identity != own:
             raise StateError(
-                f"{self.datadir_of(role).path}: another party lives here, and nothing was changed"
+                f"{self.datadir_of(role).path} holds another party, so nothing was changed; choose another --datadir"
             )
 
     @property
     def me(self) -> Me:
-        """Who sits at the table."""
+        """The identity with which this device takes part in a pairing."""
         return Me(self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity())
 
     def _file(self, role: str) -> bytes:
         return read_file(public_file(self.datadir_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
-        """Change the config.yaml of the node (or person), and of other parties here."""
-        for place in (self.datadir, *map(self.datadir_of, roles)):
-            write_private(place.config_file, write_config(change(read_config(place))))
+        """Apply `change` to the config.yaml of the node or approver, and of the parties in `roles`."""
+        for datadir in (self.datadir, *map(self.datadir_of, roles)):
+            write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
     def moved(self, endpoint: str, read: Read, *roles: str) -> None:
-        """Remember where the coordinator is really reached, if not where the roster says, also for other parties."""
+        """Store the coordinator's endpoint if it differs from the roster's, for this device and the parties in
+        `roles`.
+        """
         entry = read.roster.coordinators[0]
         if entry.endpoint != endpoint:
             self.settle(lambda config: replace(config, coordinators={entry.name: endpoint}), *roles)
 
     def let_phones_in(self, gateway: GatewayConfig) -> None:
-        """Write down where phones reach the coordinator, now at the table and later."""
-        place = self.datadir_of("coordinator")
-        config = replace(read_config(place), door=gateway)
-        write_private(place.config_file, write_config(config))
+        """Store the coordinator's gateway settings, which phones use during and after the pairing."""
+        datadir = self.datadir_of("coordinator")
+        config = replace(read_config(datadir), door=gateway)
+        write_private(datadir.config_file, write_config(config))
 
     def accept(self, read: Read) -> None:
-        """Write down what the words covered, in each party's directory: the roster, and a node's policy with it.
+        """Store the approved roster in each party's directory, and the node's policy with it.
 
-        The node's own comes last: where it stands, all do.
+        The node's directory is written last, so if it has the roster, all do.
         """
         roles = [role for role in BESIDE if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):
             with opened(self.datadir_of(role), role) as party:
                 if party.roster is not None:
-                    _check_same(party, read)
+                    _check_same_roster(party, read)
                     continue
                 records = [note(RosterRecord(time.time_ns() // 1_000_000, read.plan.roster))]
                 if role == "node":

@@ -1,149 +1,146 @@
-"""What follows by itself once all owners agreed: processes, the key, confirmed copies, and the first address.
-
-A node acknowledges a wallet only when it has the backup on its own disk. So when an address is shown here, every device
-has said, by its signature, that it has a copy for all the others.
-"""
+"""After a pairing: start this device's node and drive the key generation up to the wallet's first address."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread
 
+from assent._client.backups import read_backup_file
+from assent._client.keygen import make_wallet
 from assent._client.records import book_of
 from assent._client.session import ClientSession
 from assent._device.joining.device import Device
+from assent._device.joining.events import AwaitingKeygen, GeneratingKey, StartingProcesses
 from assent._device.processes import in_background
-from assent.cli.backup import read_backup_file
-from assent.cli.call import Call
-from assent.cli.keygen import make_wallet
-from assent.cli.wallet_list import wallets_of
+from assent.events import Progress
 from assent.node import Node
-from cluster.admin.pending import (
-    WalletProposed,
+from cluster.admin.pending import WalletProposed
+from cluster.errors import ClusterError, StateError
+from cluster.joining.keygen import (
+    DECLINED,
+    PATIENCE_MS,
+    Approve,
+    ConfirmBackup,
+    Finish,
+    Keygen,
+    NodeView,
+    Wait,
+    attempts_exhausted,
+    first_address,
+    wallet_declined,
 )
-from cluster.errors import ClusterError, Refused, StateError, Waiting
 from cluster.joining.plan import Read
-from cluster.joining.retries import MOST_TRIES, tries
+from cluster.joining.retries import tries
 from cluster.messages.states import Stage
 from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
-from cluster.wallets.charter import Charter
-from taproot import RECEIVE, WalletPath
+from cluster.wallets.wallet import Wallet
 
-__all__ = ["Made", "finished"]
+__all__ = ["PairedWallet", "finish_wallet"]
 
-PATIENCE_S = 600
-LIFE_S = 24 * 3600
-LOOK_S = 0.1
-
-DECLINED = "keygen-declined"
-
-Ours = Mapping[bytes, Charter]
-"""The wallets that the words covered, one for each try, by digest."""
+PROPOSAL_LIFE_S = 24 * 3600
+POLL_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
-    """A finished wallet: its first address, and the backup on this disk."""
+class PairedWallet:
+    """The result of a set-up on one device."""
 
     wallet: str
+    device_name: str
+    datadir: DataDir
     address: str
-    backup: Path
+    """The first receive address, or "" on an approver's device that has not received the wallet yet."""
+    backup: Path | None = None
+    """The wallet's backup file, or None on an approver's device."""
 
 
-def finished(call: Call, device: Device, read: Read, *, proposes: bool) -> Made:
-    """Run this device, have the wallet made, and give its first address; Waiting names who is awaited.
+def finish_wallet(device: Device, plan: Read, report: Progress, *, proposes: bool) -> PairedWallet:
+    """Start this device's node, take part in key generation, and return the wallet once all backups are confirmed.
 
-    `proposes`: this is the first device, whose client asks the nodes for the key.
+    `proposes` is True on the first device, whose client proposes the wallet. Raises Waiting if others take too long.
     """
     if not Node(device.datadir).is_running():
-        call.output.talk("starting this device's processes...")
+        report(StartingProcesses())
         in_background(device.datadir, device.passphrase)
-    call.output.talk("making the key; each device that is on does its part by itself")
-    backup = _beside(
-        lambda: _owners_part(device, read), lambda: _propose(call, device, read) if proposes else None
+    report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
+    return _concurrently(
+        lambda: _follow_keygen(device, plan, report),
+        lambda: _propose(device, plan, report) if proposes else None,
     )
-    wallet = read_backup_file(backup)[1]
-    return Made(read.charter.name, wallet.public.address(WalletPath(RECEIVE, 0)), backup)
 
 
-def _beside(first: Callable[[], Path], second: Callable[[], None]) -> Path:
-    """Do both at once; what the first gives. An interruption waits for neither."""
-    done: list[Path | ClusterError] = []
+def _concurrently(background: Callable[[], PairedWallet], foreground: Callable[[], None]) -> PairedWallet:
+    """Run both functions and return the result of `background`, whose daemon thread cannot delay an interrupt."""
+    results: list[PairedWallet | ClusterError] = []
 
     def run() -> None:
         try:
-            done.append(first())
+            results.append(background())
         except ClusterError as error:
-            done.append(error)
+            results.append(error)
 
     thread = Thread(target=run, daemon=True)
     thread.start()
-    second()
+    foreground()
     thread.join()
-    result = done[0] if done else StateError("this device's own part ended; the same command goes on")
+    result = (
+        results[0] if results else StateError("key generation stopped unexpectedly; run this command again")
+    )
     if isinstance(result, ClusterError):
         raise result
     return result
 
 
-def _propose(call: Call, device: Device, read: Read) -> None:
-    """The first device's client proposes exactly the wallet that the words covered, or goes on with that."""
+def _propose(device: Device, plan: Read, report: Progress) -> None:
+    """Have the first device's client propose or resume the first attempt at the wallet that has not failed."""
     with opened(device.datadir_of("client"), "client") as party:
-        client = ClientSession(
-            call.output.report, party, party.keys(device.seed_of("client")), book_of(party)
-        )
-        for subject, charter in tries(read.charter, read.roster).items():
+        client = ClientSession(report, party, party.keys(device.seed_of("client")), book_of(party))
+        for subject, charter in tries(plan.charter, plan.roster).items():
             earlier = client.book.proposed.get(subject)
             if earlier is not None and earlier.failed == DECLINED:
-                raise Refused(
-                    f"an owner declined the wallet {charter.name}; `assent keygen` proposes another"
-                )
+                raise wallet_declined(charter.name)
             if earlier is None or not earlier.failed:
                 if earlier is None or earlier.wallet is None:
-                    make_wallet(client, charter, earlier, PATIENCE_S, LIFE_S)
+                    make_wallet(client, charter, earlier, PATIENCE_MS // 1000, PROPOSAL_LIFE_S)
                 return
-    raise StateError(f"its key could not be made {MOST_TRIES} times; `assent keygen` proposes another wallet")
+    raise attempts_exhausted()
 
 
-def _owners_part(device: Device, read: Read) -> Path:
-    """The owner's yes to exactly the wallet that the words covered, and a copy that was read again."""
-    ours = tries(read.charter, read.roster)
-    _wait(lambda: _agreed(device, ours) or bool(_stage(device, ours)), "the proposal of the wallet")
-    # Where no key came of it, it is proposed again.
-    _wait(lambda: not _agreed(device, ours) and bool(_stage(device, ours)), "the key")
-    name = read.charter.name
-    file = device.datadir.backup_dir / f"{name}.json"
-    write_private(file, Node(device.datadir).backup(name).file.encode())
-    wallet = read_backup_file(file)[1]
-    Node(device.datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement)
-    _wait(lambda: _stage(device, ours) == Stage.COMPLETE, "the other devices' copies")
-    return file
+def _follow_keygen(device: Device, plan: Read, report: Progress) -> PairedWallet:
+    """Carry out the steps of the key generation state machine through the node's control socket."""
+    node, keygen = Node(device.datadir), Keygen(plan)
+    backup = device.datadir.backup_dir / f"{keygen.wallet_name}.json"
+    while True:
+        match keygen.step(_view(node, keygen), time.monotonic_ns() // 1_000_000):
+            case Wait(awaited, is_new):
+                if is_new:
+                    report(AwaitingKeygen(awaited))
+                time.sleep(POLL_S)
+            case Approve(subject):
+                node.approve(subject.hex(), device.seed.keys(device.datadir.network).identity().sign)
+            case ConfirmBackup():
+                wallet = _store_backup(node, keygen, backup)
+                node.confirm_copy(wallet.wallet_id, wallet.acknowledgement)
+            case Finish():
+                address = first_address(_store_backup(node, keygen, backup))
+                return PairedWallet(keygen.wallet_name, device.name, device.datadir, address, backup)
 
 
-def _agreed(device: Device, ours: Ours) -> bool:
-    """Say yes if the node asks about one of these wallets; whether it did."""
-    waiting = Node(device.datadir).pending()
-    asked = {one.id for one in waiting if isinstance(one, WalletProposed)} & {
-        subject.hex() for subject in ours
-    }
-    for subject in asked:
-        Node(device.datadir).approve(subject, device.seed.keys(device.datadir.network).identity().sign)
-    return bool(asked)
+def _view(node: Node, keygen: Keygen) -> NodeView:
+    proposed = frozenset(
+        bytes.fromhex(matter.id) for matter in node.pending() if isinstance(matter, WalletProposed)
+    )
+    subjects = {charter.wallet_id.hex(): subject for subject, charter in keygen.attempts.items()}
+    wallets = [wallet for wallet in node.wallets() if wallet.wallet_id in subjects]
+    return NodeView(proposed, {subjects[wallet.wallet_id]: Stage(wallet.stage) for wallet in wallets})
 
 
-def _stage(device: Device, ours: Ours) -> str:
-    """How far the one of these wallets is whose key exists; "" where none does."""
-    ids = {charter.wallet_id.hex() for charter in ours.values()}
-    return next((one.stage for one in wallets_of(device.datadir) if one.wallet_id in ids), "")
-
-
-def _wait(until: Callable[[], bool], what: str) -> None:
-    end = time.monotonic() + PATIENCE_S
-    while not until():
-        if time.monotonic() > end:
-            raise Waiting(f"{what} did not come yet: are the other devices on? The same command goes on")
-        time.sleep(LOOK_S)
+def _store_backup(node: Node, keygen: Keygen, file: Path) -> Wallet:
+    """Write the wallet's backup to `file`, and return the wallet as read back from it."""
+    write_private(file, node.backup(keygen.wallet_name).file.encode())
+    return keygen.check_backup(read_backup_file(file)[1])

@@ -1,4 +1,4 @@
-"""How far `assent start` or `assent join` has come on a device: after an interruption the same command goes on."""
+"""The progress files from which an interrupted `assent start` or `assent join` resumes."""
 
 from __future__ import annotations
 
@@ -18,11 +18,13 @@ from cluster.storage.files import read_private, write_private
 __all__ = ["PROGRESS_VERSION", "Invited", "Progress", "forget", "keep", "kept"]
 
 FILES = {"node": "joining", "person": "joining", "coordinator": "table"}
-"""Where it is, in the data directory of each role."""
+"""The name of the progress file in each role's data directory."""
 
 
 class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The table of the first device: whom it waits for, and what it must not forget."""
+    """The first device's stored invitation: the requested wallet, the expected devices and the pairing server's
+    record.
+    """
 
     version: int
     invitation: str
@@ -39,37 +41,42 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def wish(self) -> Wish:
-        """What the owner asked for."""
+        """The wallet that the owner requested."""
         return Wish(self.set_up, self.wallet, self.threshold, self.offline)
 
     @property
     def all_know(self) -> bool:
-        """Whether every device has written the plan down: the table is not needed any more."""
-        return self.kept is not None and all(one.kept for one in self.kept.sitting)
+        """True if every device has stored the plan, so the pairing server is no longer needed."""
+        return self.kept is not None and all(device.kept for device in self.kept.sitting)
 
 
 Kept = TypeVar("Kept", Progress, Invited)
 
 
 def keep(datadir: DataDir, role: str, what: Progress | Invited) -> None:
-    """Write it down, whole or not at all."""
+    """Write a progress file atomically."""
     write_private(datadir.path / FILES[role], encode(what))
 
 
 def kept(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
-    """What was written down; None if there is nothing, StateError if it makes no sense."""
+    """Read a progress file, or return None if there is none. Raise StateError if it is malformed or of another
+    version.
+    """
     path = datadir.path / FILES[role]
     if not path.exists():
         return None
     try:
-        found = decode(read_private(path), kind)
+        progress = decode(read_private(path), kind)
     except ValueError as error:
-        raise StateError(f"{path}: makes no sense ({error})") from None
-    if found.version != PROGRESS_VERSION:
-        raise StateError(f"{path}: was written by another version of Assent")
-    return found
+        raise StateError(f"{path} is malformed: {error}", code="malformed-progress") from None
+    if progress.version != PROGRESS_VERSION:
+        raise StateError(
+            f"{path} was written by another version of Assent; finish the set-up with that version",
+            code="progress-version",
+        )
+    return progress
 
 
 def forget(datadir: DataDir, role: str) -> None:
-    """All is done."""
+    """Delete the progress file of a finished set-up."""
     (datadir.path / FILES[role]).unlink(missing_ok=True)

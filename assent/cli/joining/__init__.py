@@ -1,1 +1,1 @@
-"""`assent start` and `assent join`: from nothing to a first address."""
+"""The commands that create a wallet by pairing devices: `assent start` and `assent join`."""

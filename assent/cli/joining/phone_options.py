@@ -1,4 +1,4 @@
-"""What `assent start` is told of phones: five options that become the `door:` section of the coordinator."""
+"""The phone options of `assent start`, which become the coordinator's gateway settings (config key `door`)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ __all__ = ["PhoneOptions", "phone_options"]
 
 @dataclass(frozen=True, slots=True)
 class PhoneOptions:
-    """Whether phones join too, where their page is, and how they reach this device."""
+    """The options that let phones join: the URL of the phone app, and the gateway's address and TLS files."""
 
     wanted: bool = False
     page: str = ""
@@ -35,29 +35,30 @@ class PhoneOptions:
     key: Path | None = None
 
     def config(self, network: str) -> GatewayConfig | None:
-        """The door that is meant; None: there is to be none. A page that nobody named is asked for where it must be."""
-        named = (self.page, self.door, self.certificate, self.key)
+        """Return the gateway settings, or None without --phone. Prompt for the page's URL if this network needs one."""
+        given = (self.page, self.door, self.certificate, self.key)
         if not self.wanted:
-            if any(named):
-                raise UsageError("--page, --door, --certificate and --key are for phones: add --phone")
+            if any(given):
+                raise UsageError("--page, --door, --certificate and --key require --phone")
             return None
         if (self.certificate is None) != (self.key is None):
-            raise UsageError("--certificate and --key go together")
+            raise UsageError("--certificate and --key must be given together")
         page = self.page
         if not page and network in TRYING:
-            page_folder()  # ConfigError before anything is asked or made
+            page_folder()  # raises ConfigError now, before any prompt or write
         elif not page:
             page = click.prompt(
-                "Where is the page for phones (https://wallet.example/; `assent phone publish`)", err=True
+                "URL of the phone app, as published by `assent phone publish` (https://wallet.example/)",
+                err=True,
             )
         where = check_where(self.door or GatewayConfig().where)
-        listen = GatewayConfig().listen  # behind what has the certificate
+        listen = GatewayConfig().listen  # the default, for use behind a TLS proxy
         port = where.rpartition(":")[2]
         if loopback := loopback_address(host_of(where)):
             listen = f"{loopback}:{port}"
         elif self.certificate is not None:
             listen = f"0.0.0.0:{port}"
-        found = GatewayConfig(
+        config = GatewayConfig(
             listen=listen,
             address=where,
             certificate=None if self.certificate is None else self.certificate.absolute(),
@@ -65,29 +66,35 @@ class PhoneOptions:
             serves_page=not page,
             page=check_page(page) if page else "",
         )
-        found.check()
-        return found
+        config.check()
+        return config
 
 
 def phone_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options about phones, as one `PhoneOptions` under `phones`."""
+    """Add the phone options to a command, which receives them as one `PhoneOptions` named `phones`."""
 
-    @click.option("--phone", is_flag=True, help="Let phones join too, by a page that they open.")
+    @click.option("--phone", is_flag=True, help="Let phones join too, through a web app.")
     @click.option(
-        "--page", default="", metavar="URL", help="Where that page is (default on regtest and signet: here)."
+        "--page",
+        default="",
+        metavar="URL",
+        help="URL of the phone app (default on regtest and signet: served by this device).",
     )
     @click.option(
         "--door",
         default="",
         metavar="HOST:PORT",
-        help=f"How phones reach this device (default: {GatewayConfig().where}, from this machine alone).",
+        help=(
+            f"Address of the gateway at which phones reach this device (default: {GatewayConfig().where}, "
+            "reachable only from this machine)."
+        ),
     )
     @click.option(
         "--certificate",
         type=click.Path(path_type=Path),
-        help="Its certificate for HTTPS, if nothing before it has one.",
+        help="TLS certificate file for the gateway. Not needed behind a proxy that terminates TLS.",
     )
-    @click.option("--key", type=click.Path(path_type=Path), help="The certificate's key.")
+    @click.option("--key", type=click.Path(path_type=Path), help="Private key file of the TLS certificate.")
     @wraps(command)
     def wrapped(
         *arguments: object,

@@ -1,81 +1,195 @@
-"""What an owner is shown before they agree to a wallet, and what they type.
+"""The text that set-up shows: the invitation, the plan to approve, and the finished wallet.
 
-Only this program writes here. A name was checked when it was decoded, and of a policy that this program did not make
-each line is marked, so that nobody else can put the words on the screen that another one expects.
+Names were validated when the plan was decoded, and each line of a custom policy is escaped and marked. So no other
+party can make this screen display the confirmation code that another device expects.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+import textwrap
+from collections.abc import Sequence
+from itertools import zip_longest
 
-import click
-
-from assent.cli.call import Call
+from assent._device.joining.finish import PairedWallet
+from assent._device.joining.owner import Invite, PlanReview
+from assent.cli.output import Output
+from assent.cli.terminal import btc_and_sat
+from assent.events import Level
 from cluster.errors import one_line
-from cluster.joining.participant import Participant
-from cluster.joining.plan import ONE_OWNER, Read
-from cluster.joining.summary import are_words, policies_in_words, strange_policies
+from cluster.joining.approval_table import Approvers, Row, Scope
+from cluster.joining.pairing import Compare
+from cluster.joining.plan import ONE_OWNER
+from cluster.joining.summary import policy_words
+from cluster.wallets.backup import qr_text
 
-__all__ = ["MARK", "owner_agrees", "plan_lines", "strange_policies"]
+__all__ = [
+    "MARK",
+    "code_lines",
+    "custom_policy_lines",
+    "invite_lines",
+    "plan_lines",
+    "show_wallet",
+    "table_lines",
+]
 
 MARK = "    | "
-"""Before each line that somebody else wrote."""
+"""The prefix of each line that another party wrote."""
 
-COLUMN = 28
+WIDTH = 80
+_COLUMN_WIDTHS = (32, 18, 24)
+_HEADINGS = ("Up to", "To", "Who must approve")
+_CODE_WIDTH = 28
 
 
-def plan_lines(read: Read, strange: Container[str] = ()) -> list[str]:
-    """The wallet, who must agree, and what each device does by itself, in our own words.
-
-    `strange` are the nodes whose policy is none of the ready ones.
-    """
-    nodes, charter = read.roster.nodes, read.charter
-    lines = [
-        f"wallet {charter.name} on {charter.network}: {charter.t} of {charter.n} must agree "
-        f"({', '.join(node.name for node in nodes)})"
-    ]
-    said: dict[tuple[str, ...], list[str]] = {}
-    for name, words in policies_in_words(read, strange):
-        said.setdefault(words, []).append(name)
-    for words, names in said.items():
-        lines += [f"  {', '.join(names)}:", *(f"    {one}" for one in words)]
-    if read.roster.people:
-        people = (f"{one.name} ({', '.join(one.roles)})" for one in read.roster.people)
-        lines.append(f"  asked too, each on a device of their own: {', '.join(people)}")
-    client, coordinator = read.roster.clients[0].name, read.roster.coordinators[0]
-    lines.append(f"  payments are asked for by {client}; the devices meet at {coordinator.endpoint}")
-    if read.plan.set_up == ONE_OWNER:
-        lines.append("  all of these devices are one person's: if they are not, say no")
+def invite_lines(invite: Invite) -> list[str]:
+    """Return the instructions for joining, with QR codes."""
+    invitation = invite.invitation
+    others = "each other device" if invite.other_devices > 1 else "the other device"
+    lines = [f"\nRun this on {others} within 24 hours:\n\n    assent join {invitation}\n"]
+    lines.append(qr_text(f"assent:{invitation}"))
+    if invite.phone_link:
+        lines += [f"On a phone, scan or open this link instead:\n\n    {invite.phone_link}\n"]
+        lines.append(qr_text(invite.phone_link))
+    if invite.is_gateway_local:
+        lines.append("That link works only on this machine. For real phones, use --door HOST:PORT.\n")
+    if invite.air_gapped:
+        lines.append(
+            f"For {', '.join(invite.air_gapped)}, run this in a second terminal here: assent offline export\n"
+        )
+    if invite.has_treasurers:
+        lines.append("On each treasurer's device, add --treasurer.\n")
+    if invitation.where.startswith("127.0.0.1:"):
+        lines.append("Only this machine can reach that address. For others, use --listen HOST:PORT.\n")
     return lines
 
 
-def owner_agrees(call: Call, seat: Participant, ready: Mapping[str, str]) -> bool:
-    """Show all of it and ask for the words that other screens show; whether they were the right ones."""
-    assert seat.read is not None
-    assert seat.words is not None
-    send = call.output.talk
-    strange = strange_policies(seat.read, ready)
-    for name, text in strange.items():
-        send(f"\n{name}'s policy is none of the ready ones of this program. All of it:\n")
-        send("\n".join(f"{MARK}{one_line(line)}" for line in text.splitlines()))
-        if not click.confirm(f"\nIs this what you agreed on for {name}?", default=False, err=True):
-            return False
-    send("\n" + "\n".join(plan_lines(seat.read, strange)) + "\n")
-    send(f"    {' '.join(seat.words.common):{COLUMN}}on every screen")
-    send(f"    {' '.join(seat.own):{COLUMN}}only on this one\n")
-    if len(seat.asked) < min(2, len(seat.read.seats) - 1):
-        # One evil device could say so to be the only one that is looked at: who types the words must have been asked.
-        send(f"If any of the {len(seat.read.seats)} devices is not your own, type no.")
-    return all(_typed(call, name, words) for name, words in seat.asked)
+def custom_policy_lines(text: str) -> list[str]:
+    """Return a policy that another party wrote, escaped and with `MARK` before each line."""
+    return [f"{MARK}{one_line(line)}" for line in text.splitlines()]
 
 
-def _typed(call: Call, name: str, wanted: Sequence[str]) -> bool:
-    """Whether the owner types what only that screen shows; once they may look again."""
-    for is_last in (False, True):
-        typed = click.prompt(f"The two words that only {name} shows (or no)", err=True)
-        if are_words(typed, wanted):
-            return True
-        if typed.strip().lower() == "no" or is_last:
-            return False
-        call.output.talk(f"{name} should show other words. Look at its own screen once more.")
-    return False
+def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
+    """Return the summary of a plan: the wallet, who must approve which payments, and where to read the policies."""
+    plan = review.comparison.plan
+    charter, roster = plan.charter, plan.roster
+    names = ", ".join(node.name for node in roster.nodes)
+    heading = (
+        f"Wallet {charter.name} on {charter.network}: {charter.t} of {charter.n} devices must sign ({names})."
+    )
+    lines = [*_wrap(heading), "", *table_lines(review.table), ""]
+    for note in _notes(review):
+        lines += _wrap(note)
+    if verbose:
+        for node, profile in zip(roster.nodes, plan.profiles, strict=True):
+            if node.name in review.built_in:
+                lines += [f"  {node.name}:", *(f"    {sentence}" for sentence in policy_words(profile))]
+    return lines
+
+
+def _notes(review: PlanReview) -> list[str]:
+    plan, scopes = review.comparison.plan, [row.scope for row in review.table]
+    notes = (
+        ["The first row that fits applies. Fees come on top of a payment's limit."] if len(scopes) > 1 else []
+    )
+    if any(scope.budgets for scope in scopes):
+        notes.append("Each device signs without asking until its own part of a budget is used up.")
+    if review.custom:
+        notes.append(
+            f"Custom policies, shown above, are assumed to sign everything: {', '.join(review.custom)}."
+        )
+    nodes_by_policy: dict[str, list[str]] = {}
+    for node, policy in review.built_in.items():
+        nodes_by_policy.setdefault(policy, []).append(node)
+    for policy, nodes in nodes_by_policy.items():
+        notes.append(f"Full policy of {', '.join(nodes)}: `assent pages {policy}.yaml`")
+    if plan.roster.people:
+        people = ", ".join(f"{person.name} ({', '.join(person.roles)})" for person in plan.roster.people)
+        notes.append(f"Approvers, each on their own device: {people}.")
+    client, coordinator = plan.roster.clients[0], plan.roster.coordinators[0]
+    notes.append(f"Payments are requested by {client.name}, through {coordinator.endpoint}.")
+    if plan.plan.set_up == ONE_OWNER:
+        notes.append("This set-up assumes that all devices are one person's.")
+    return notes
+
+
+def table_lines(rows: Sequence[Row]) -> list[str]:
+    """Return the approval table as lines of at most `WIDTH` columns."""
+    lines = _row_lines([[heading] for heading in _HEADINGS])
+    lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
+    for row in rows:
+        who = ", or ".join(map(_approvers, row.alternatives)) or "always refused"
+        lines += _row_lines([_limits(row.scope), _payees(row.scope), [who]])
+    return lines
+
+
+def _row_lines(cells: Sequence[Sequence[str]]) -> list[str]:
+    columns = [
+        [line for text in cell for line in textwrap.wrap(text, width, break_on_hyphens=False)]
+        for cell, width in zip(cells, _COLUMN_WIDTHS, strict=True)
+    ]
+    return [
+        "".join(f"  {text:{width}}" for text, width in zip(texts, _COLUMN_WIDTHS, strict=True)).rstrip()
+        for texts in zip_longest(*columns, fillvalue="")
+    ]
+
+
+def _limits(scope: Scope) -> list[str]:
+    limits = ["any amount" if scope.max_sats is None else f"{btc_and_sat(scope.max_sats)} each"]
+    for budget in scope.budgets:
+        if budget.sum_sats is not None:
+            whose = "" if budget.per is None else f" and {budget.per.value}"
+            limits.append(f"{btc_and_sat(budget.sum_sats)} per {budget.window}{whose}")
+    return limits
+
+
+def _payees(scope: Scope) -> list[str]:
+    if scope.payees is None:
+        return ["anyone"]
+    return [f'list "{name}"' for name in sorted(scope.payees - {"own"})] + ["this wallet"] * (
+        "own" in scope.payees
+    )
+
+
+def _approvers(approvers: Approvers) -> str:
+    parts = [f"{count} {role}{'s' * (count > 1)}" for role, count in approvers.roles]
+    names = ", ".join(approvers.nodes)
+    if approvers.owners == len(approvers.nodes) > 0:
+        parts.append(f"the owner, on {'each of ' * (approvers.owners > 1)}{names}")
+    elif approvers.owners:
+        parts.append(f"the owner, on {approvers.owners} of {names}")
+    return " and ".join(parts) or "nobody"
+
+
+def code_lines(comparison: Compare) -> list[str]:
+    """Return the words that every device must show, and this device's own confirmation code."""
+    return [
+        f"    {' '.join(comparison.common_words):{_CODE_WIDTH}}on every screen (check that they match)",
+        f"    {' '.join(comparison.own_code):{_CODE_WIDTH}}only on this one (its confirmation code)",
+    ]
+
+
+def show_wallet(output: Output, wallet: PairedWallet) -> None:
+    """Print the result of a set-up: the first address on stdout, and the next steps on stderr."""
+    datadir = wallet.datadir
+    facts = {"wallet": wallet.wallet, "network": datadir.network, "name": wallet.device_name}
+    facts |= {"address": wallet.address, "datadir": str(datadir.path)}
+    if wallet.address:
+        output.talk(f"\nThe wallet {wallet.wallet} is ready.", Level.APPROVAL)
+    else:
+        output.talk("the wallet has not arrived yet; this device will receive it with the first request")
+    if wallet.backup is None:
+        output.talk("This device approves or rejects payments: `assent requests` lists them.")
+    else:
+        facts["backup"] = str(wallet.backup)
+        output.talk(
+            "This device keeps running in the background. After a reboot, run `assent run`.\n"
+            "Keep a copy of this backup away from all devices, ideally with a seed phrase.\n"
+            f"It cannot spend, but it reveals the wallet's addresses:\n\n    {wallet.backup}"
+        )
+    if wallet.address:
+        output.talk("\nIts first address. Send funds only once every device shows the same one:\n")
+    output.give(facts, wallet.address)
+
+
+def _wrap(text: str) -> list[str]:
+    return textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)

@@ -7,8 +7,8 @@ from pathlib import Path
 import click
 
 from assent._device.builtin_policies import fill_in
+from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
-from assent.cli.shipped import shipped
 from cluster.errors import UsageError
 from cluster.settings.files import SettingsError, profile_of_text
 from cluster.storage.files import write_private

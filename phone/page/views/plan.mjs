@@ -47,6 +47,7 @@ export function plan(found, yes, no, wrong) {
       card(
         el("p", { class: "soft" }, "On every screen"), el("p", { class: "words" }, found.common.join(" ")),
         el("p", { class: "soft" }, "Only on this one"), el("p", { class: "words own" }, found.own.join(" ")),
+        found.one_owner && notice("wait", "Agree only if you own all of these devices."),
         fields),
     ],
     acts: [button("Agree with face or finger", agree, "yes"), button("This is not what we agreed on", no, "no")],

@@ -105,7 +105,7 @@ def test_the_words_of_a_new_device_go_into_no_file(tmp_path: Path) -> None:
     log = ["/bin/sh", "-c", '"$@" 2>log; echo "ended: $?"', "sh"]
     _, shown = converse(tmp_path, ["start", "--datadir", "home"], [("ended: ", "")], log)
     assert "ended: 2" in shown
-    assert "no file may hold" in (tmp_path / "log").read_text()
+    assert "must not reach a file" in (tmp_path / "log").read_text()
 
 
 CLEARED = "\x1b[H\x1b[2J\x1b[3J"

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from assent._device.shipped import shipped
 from assent.cli.commands import run
-from assent.cli.shipped import shipped
 
 
 @pytest.mark.parametrize(

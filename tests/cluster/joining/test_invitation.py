@@ -1,7 +1,7 @@
 """An invitation is read as people copy it, and a wrong one costs nothing but a line."""
 
 import pytest
-from worlds.pairings import fresh_invitation
+from worlds.pairings import fresh_invitation, raises_code
 
 from cluster.errors import UsageError
 from cluster.joining.invitation import Invitation
@@ -30,29 +30,29 @@ def test_its_address_may_be_corrected_by_hand():
     assert moved.line_key.public == invitation.line_key.public
 
 
-def test_one_wrong_message_is_noticed():
+def test_one_wrong_character_is_noticed():
     text = str(Invitation("127.0.0.1:7711", bytes(range(16))))  # 12 bits miss one change in 4096
     for at in range(text.index("/") + 1, len(text)):
         if text[at] != "-":
             other = "a" if text[at] != "a" else "b"
-            with pytest.raises(UsageError, match=r"letter .* is wrong"):
+            with raises_code(UsageError, "invitation-checksum"):
                 Invitation.read(text[:at] + other + text[at + 1 :])
 
 
 @pytest.mark.parametrize(
-    ("change", "says"),
+    ("change", "code"),
     [
-        (lambda text: text[:-1], "27 letters"),
-        (lambda text: "hello", "looks like"),
-        (lambda text: "", "looks like"),
-        (lambda text: text.partition("/")[2], "looks like"),
-        (lambda text: text[:-1] + "!", "none of"),
-        (lambda text: text[:-1] + "é", "none of"),
-        (lambda text: text.replace(":7711", ""), "looks like"),
+        (lambda text: text[:-1], "invitation-length"),
+        (lambda text: "hello", "invalid-invitation"),
+        (lambda text: "", "invalid-invitation"),
+        (lambda text: text.partition("/")[2], "invalid-invitation"),
+        (lambda text: text[:-1] + "!", "invitation-character"),
+        (lambda text: text[:-1] + "é", "invitation-character"),
+        (lambda text: text.replace(":7711", ""), "invalid-invitation"),
     ],
 )
-def test_what_is_wrong_with_it_is_said(change, says):
-    with pytest.raises(UsageError, match=says):
+def test_what_is_wrong_with_it_is_said(change, code):
+    with raises_code(UsageError, code):
         Invitation.read(change(str(fresh_invitation())))
 
 

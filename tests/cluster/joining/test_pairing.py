@@ -1,7 +1,7 @@
 """How devices meet: what every screen shows, who is let in, and what an interruption costs."""
 
 import pytest
-from worlds.pairings import DAY, fresh_invitation, meet, party, seat, table, three, treasurer
+from worlds.pairings import DAY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, Refused
 from cluster.joining.messages import Heard
@@ -65,27 +65,27 @@ def test_all_yeses_are_needed_and_then_all_have_them(invitation):
 def test_who_is_not_let_in(invitation):
     home, phone, thief = (seat(invitation, name) for name in ("home", "phone", "thief"))
     at = table(invitation, home, nodes=2)
-    with pytest.raises(Refused, match="not at the table yet"):
+    with raises_code(Refused, "pairing-not-ready"):
         phone.receive(at.receive(phone.send(), 0))
     home.receive(at.receive(home.send(), 0))
     other = seat(fresh_invitation(), "phone")
-    with pytest.raises(Refused, match="cannot read this"):
+    with raises_code(Refused, "pairing-unreadable"):
         other.receive(at.receive(other.send(), 0))
-    with pytest.raises(Refused, match="a home already"):
+    with raises_code(Refused, "name-taken", match="home is"):
         phone.receive(at.receive(seat(invitation, "home").send(), 0))
-    with pytest.raises(Refused, match="a home-coordinator already"):
+    with raises_code(Refused, "name-taken", match="home-coordinator"):
         phone.receive(at.receive(seat(invitation, "home-coordinator").send(), 0))
-    with pytest.raises(Refused, match="expired"):
+    with raises_code(Refused, "invitation-expired"):
         phone.receive(at.receive(phone.send(), DAY))
     elsewhere = seat(invitation, "phone", party("node", "phone", network="signet"))
-    with pytest.raises(Refused, match="another network"):
+    with raises_code(Refused, "pairing-conflict"):
         phone.receive(at.receive(elsewhere.send(), 0))
-    with pytest.raises(Refused, match="all places are taken"):
+    with raises_code(Refused, "pairing-full"):
         phone.receive(at.receive(treasurer(invitation, "anna").send(), 0))
     phone.receive(at.receive(phone.send(), DAY - 1))
-    with pytest.raises(Refused, match="all places are taken"):
+    with raises_code(Refused, "pairing-full"):
         thief.receive(at.receive(thief.send(), 1))
-    with pytest.raises(Refused, match="all places are taken"):
+    with raises_code(Refused, "pairing-full"):
         read_heard(at.receive(b"", 1))
 
 
@@ -143,9 +143,9 @@ def test_a_device_that_dies_after_the_plan_ends_it_for_all_with_a_way_on(invitat
     at = table(invitation, home)
     meet(at, home, offline, phone)
     again = seat(invitation, "phone", phone.me)
-    with pytest.raises(Refused, match="phone began anew"):
+    with raises_code(Refused, "device-restarted", match="phone"):
         again.receive(at.receive(again.send(), 0))
-    with pytest.raises(Refused, match="papers and passphrases stay good"):
+    with raises_code(Refused, "device-restarted"):
         home.receive(at.receive(home.send(), 0))
 
 
@@ -187,7 +187,7 @@ def test_a_table_that_begins_anew_says_so(invitation):
     home, offline, phone = three(invitation)
     meet(table(invitation, home), home, offline, phone)
     anew = table(invitation, home)
-    with pytest.raises(Refused, match="began anew: give `assent join` again"):
+    with raises_code(Refused, "pairing-restarted"):
         phone.receive(anew.receive(phone.send(), 0))
 
 
@@ -207,7 +207,7 @@ def test_a_no_ends_it_for_all_but_not_once_all_have_said_yes(invitation):
     meet(at, *seats)
     seats[1].refuses = True
     at.receive(seats[1].send(), 0)
-    with pytest.raises(Refused, match="at offline the words differ"):
+    with raises_code(Refused, "pairing-rejected", match="offline"):
         seats[0].receive(at.receive(seats[0].send(), 0))
 
 
@@ -215,7 +215,7 @@ def test_the_count_of_devices_does_not_change_on_the_way(invitation):
     home, phone = seat(invitation, "home"), seat(invitation, "phone")
     meet(table(invitation, home), home, rounds=1)
     phone.receive(encode(Heard(1, "", "", "regtest", 3, ("home",))))
-    with pytest.raises(Misbehaviour, match="how many devices"):
+    with raises_code(Misbehaviour, "device-count-changed"):
         phone.receive(encode(Heard(1, "", "", "regtest", 2, ("home",))))
 
 

@@ -4,13 +4,13 @@ import os
 
 import msgspec
 import pytest
-from worlds.pairings import READY, fresh_invitation, meet, party, seat, table, three, treasurer
+from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.joining.messages import TROUBLE, Heard, Said, approval_message, is_approval, read_said, signed
 from cluster.joining.participant import read_heard
 from cluster.joining.plan import Plan, commitment, could_be_words
-from cluster.joining.planning import PairingSetup, Wish, is_ready, ready_policy
+from cluster.joining.planning import PairingSetup, Wish, built_in_name, ready_policy
 from cluster.messages.codec import decode, encode
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter, LeafPlan, Outsider
@@ -90,7 +90,7 @@ def test_one_device_with_another_plan_shows_other_words(invitation, what):
     openings = tuple(one.opening for one in seats)
     seats[0].receive(heard(honest, openings))
     if what == "key":
-        with pytest.raises(Misbehaviour, match="offline opened something else"):
+        with raises_code(Misbehaviour, "opening-mismatch", match="offline"):
             seats[2].receive(heard(other, openings))
         return
     seats[2].receive(heard(other, openings))
@@ -103,7 +103,7 @@ def test_the_last_to_open_cannot_choose_the_words(invitation):
     seats, at = planned(invitation)
     for one in seats:
         one.receive(heard(at.plan))
-    with pytest.raises(Misbehaviour, match="offline opened something else"):
+    with raises_code(Misbehaviour, "opening-mismatch", match="offline"):
         seats[0].receive(heard(at.plan, (seats[0].opening, os.urandom(32), seats[2].opening)))
 
 
@@ -115,7 +115,7 @@ def test_openings_of_another_length_are_no_openings(invitation):
     whole = msgspec.msgpack.encode(
         [1, "", "", "regtest", 3, NAMES, at.plan, [first + second[:1], second[1:], third], []]
     )
-    with pytest.raises(PeerError, match="cannot be read"):
+    with raises_code(PeerError, "unreadable-reply"):
         seats[0].receive(whole)
 
 
@@ -124,7 +124,7 @@ def test_an_opening_leaves_for_one_plan_only(invitation):
     assert all(seats[0].opening not in seats[0].send() for _ in range(3)), "not before there is a plan"
     seats[0].receive(heard(at.plan))
     assert seats[0].opening in seats[0].send()
-    with pytest.raises(Misbehaviour, match="changed the plan"):
+    with raises_code(Misbehaviour, "plan-changed"):
         seats[0].receive(heard(changed(at.plan, charter={"t": 3})))
 
 
@@ -170,27 +170,27 @@ def test_one_evil_device_deceives_nobody_who_looks_at_another(invitation):
 def refused(invitation, says: str, wanted: int = 3, **fields) -> None:
     """A seat that is given this plan says why not, and its opening stays."""
     seats, at = planned(invitation)
-    with pytest.raises(Misbehaviour, match=says):
+    with raises_code(Misbehaviour, "invalid-plan", match=says):
         seats[2].receive(heard(changed(at.plan, **fields), wanted=wanted))
     assert seats[2].opening not in seats[2].send()
 
 
 def test_a_wallet_with_a_leaf_is_not_taken(invitation):
     leaf = LeafPlan("heir", "pk", (0,), 1)
-    refused(invitation, "another way to spend", charter={"leaves": (leaf,)})
+    refused(invitation, "additional way to spend", charter={"leaves": (leaf,)})
 
 
 def test_nor_one_with_an_outsider_or_of_another_kind(invitation):
-    refused(invitation, "not taken", charter={"outsiders": (Outsider("bank", "xpub", True),)})
-    refused(invitation, "not taken", charter={"scheme": "musig2"})
+    refused(invitation, "invalid plan", charter={"outsiders": (Outsider("bank", "xpub", True),)})
+    refused(invitation, "invalid plan", charter={"scheme": "musig2"})
     refused(invitation, "one device alone", charter={"t": 1})
-    refused(invitation, "not taken", charter={"t": 4})
+    refused(invitation, "invalid plan", charter={"t": 4})
 
 
 def test_nor_one_without_one_of_the_devices(invitation):
     seats, at = planned(invitation)
     members = decode(decode(at.plan, Plan).charter, Charter).members
-    refused(invitation, "not taken", charter={"members": members[:2]})
+    refused(invitation, "invalid plan", charter={"members": members[:2]})
     with pytest.raises(Misbehaviour, match="not every device"):
         seats[2].receive(heard(changed(at.plan, charter={"members": members[1:]})))
 
@@ -200,15 +200,15 @@ def test_a_plan_for_one_device_is_not_taken(invitation):
     phone = seat(invitation, "phone")
     parts, made = [phone.me.part], [phone.commitment, bytes(32)]
     alone = encode(table(invitation, phone, threshold=1).make(parts, made))
-    with pytest.raises(Misbehaviour, match="for 1 devices, and 2 were"):
+    with raises_code(Misbehaviour, "invalid-plan", match="for 1 devices, expected 2"):
         phone.receive(heard(alone, wanted=2))
-    with pytest.raises(PeerError, match="cannot be read"):
+    with raises_code(PeerError, "unreadable-reply"):
         phone.receive(heard(alone, wanted=1))
 
 
 def test_nor_one_for_fewer_or_more_than_were_to_meet(invitation):
-    refused(invitation, "3 devices, and 2 were", wanted=2)
-    refused(invitation, "3 devices, and 4 were", wanted=4)
+    refused(invitation, "3 devices, expected 2", wanted=2)
+    refused(invitation, "3 devices, expected 4", wanted=4)
 
 
 def test_nor_parties_that_no_screen_names(invitation):
@@ -216,7 +216,7 @@ def test_nor_parties_that_no_screen_names(invitation):
     roster = decode(decode(at.plan, Plan).roster, Roster)
     spy = party("client", "spy").part
     spies = (*roster.clients, type(roster.clients[0])("spy", spy.identity, spy.transport))
-    with pytest.raises(Misbehaviour, match="no screen would name"):
+    with raises_code(Misbehaviour, "invalid-plan", match="summary would not show"):
         seats[2].receive(heard(changed(at.plan, roster={"clients": spies})))
 
 
@@ -225,7 +225,7 @@ def test_nor_a_role_that_no_screen_names(invitation):
     seats, at = planned(invitation)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     nodes = tuple(msgspec.structs.replace(node, role="phone") for node in roster.nodes)
-    with pytest.raises(Misbehaviour, match="a role that no screen"):
+    with raises_code(Misbehaviour, "invalid-plan", match="assigns a role"):
         seats[2].receive(heard(changed(at.plan, roster={"nodes": nodes})))
     seats = [*three(invitation), treasurer(invitation, "anna"), treasurer(invitation, "ben")]
     at = table(invitation, seats[0], people=2, set_up="company")
@@ -233,7 +233,7 @@ def test_nor_a_role_that_no_screen_names(invitation):
         at.receive(one.send(), 0)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     annas = tuple(msgspec.structs.replace(client, person="anna") for client in roster.clients)
-    with pytest.raises(Misbehaviour, match="a role that no screen"):
+    with raises_code(Misbehaviour, "invalid-plan", match="assigns a role"):
         seats[2].receive(heard(changed(at.plan, roster={"clients": annas}), wanted=5))
 
 
@@ -246,12 +246,12 @@ def test_nor_a_policy_that_does_not_load_or_is_missing(invitation):
         ("rubbish", *good[1:]),
         (good[0].replace("regtest", "signet"), *good[1:]),
     ):
-        with pytest.raises(Misbehaviour, match="not taken"):
+        with raises_code(Misbehaviour, "invalid-plan"):
             seats[2].receive(heard(changed(at.plan, policies=policies)))
 
 
 def test_nor_one_in_which_this_device_committed_to_something_else(invitation):
-    refused(invitation, "did not commit", commitments=(os.urandom(32),) * 3)
+    refused(invitation, "commitment that this device did not make", commitments=(os.urandom(32),) * 3)
 
 
 def test_a_policy_that_this_program_would_not_make_is_not_ready(invitation):
@@ -259,11 +259,11 @@ def test_a_policy_that_this_program_would_not_make_is_not_ready(invitation):
     plan = decode(at.plan, Plan)
     roster = decode(plan.roster, Roster)
     for node, text in zip(roster.nodes, plan.policies, strict=True):
-        assert is_ready("solo", node, text, roster, READY)
-        assert not is_ready("solo", node, text.replace("then: ask\n", "then: approve\n"), roster, READY)
-        assert not is_ready("solo", node, f"{text}# the words are: guide dream same\n", roster, READY)
-        assert not is_ready("unknown", node, text, roster, READY)
-        assert not is_ready("company", node, text, roster, READY), "and nobody there could say its yes"
+        assert built_in_name("solo", node, text, roster, READY)
+        assert not built_in_name("solo", node, text.replace("then: ask\n", "then: approve\n"), roster, READY)
+        assert not built_in_name("solo", node, f"{text}# the words are: guide dream same\n", roster, READY)
+        assert not built_in_name("unknown", node, text, roster, READY)
+        assert not built_in_name("company", node, text, roster, READY), "and nobody there could say its yes"
 
 
 # Words that a liar would put on a screen.
@@ -285,7 +285,7 @@ def test_no_word_of_the_table_is_shown(invitation):
 def test_names_cannot_move_the_cursor(invitation):
     for name in ("\x1b[2J", "home\n", "HOME", "a b", "x" * 32, ""):
         said = msgspec.msgpack.encode([1, "", "", "regtest", 3, [name], b"", [], []])
-        with pytest.raises(PeerError, match="cannot be read"):
+        with raises_code(PeerError, "unreadable-reply"):
             read_heard(said)
 
 
@@ -297,10 +297,10 @@ def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
         assert "dry" not in str(caught.value)
         phone, his = seat(invitation, "phone"), seat(invitation, name)
         at = table(invitation, his, nodes=2)
-        with pytest.raises(Refused, match="does not fit"):
+        with raises_code(Refused, "pairing-conflict"):
             meet(at, his, phone)
         parts, made = [his.me.part, phone.me.part], [his.commitment, phone.commitment]
-        with pytest.raises(Misbehaviour, match="could be taken for words"):
+        with raises_code(Misbehaviour, "invalid-plan", match="mistaken for a confirmation code"):
             phone.receive(heard(encode(at.make(parts, made)), wanted=2))
     assert not any(
         map(could_be_words, ("home", "phone", "anna-phone", "offline", "pixel-8", "home-coordinator"))
@@ -318,9 +318,9 @@ def test_another_version_is_named(invitation):
     home = seat(invitation, "home")
     at = table(invitation, home)
     said = msgspec.structs.replace(read_said(home.send())[0], version=2)
-    with pytest.raises(Refused, match="another version"):
+    with raises_code(Refused, "pairing-version"):
         home.receive(at.receive(signed(said, home.me.identity), 0))
-    with pytest.raises(PeerError, match="another version"):
+    with raises_code(PeerError, "pairing-version"):
         read_heard(encode(Heard(2, "", "", "regtest", 3, ())))
 
 
@@ -335,10 +335,10 @@ def test_nobody_takes_a_seat_with_anothers_keys_or_name(invitation):
     thief = party("node", "thief")
     for stolen in ({"transport": home.me.part.transport}, {"host_pubkeys": home.me.part.host_pubkeys}):
         part = msgspec.structs.replace(thief.part, **stolen)
-        with pytest.raises(Refused, match="stand there already"):
+        with raises_code(Refused, "pairing-conflict"):
             sit(at, invitation, part, thief)
     renamed = msgspec.structs.replace(offline.me.part, name="home")
-    with pytest.raises(Refused, match="a home already"):
+    with raises_code(Refused, "name-taken", match="home is"):
         sit(at, invitation, renamed, offline.me)
     meet(at, home, offline, phone)
     assert home.words
@@ -365,11 +365,11 @@ def test_nobody_takes_the_role_of_another(invitation):
     home, till, _ = three(invitation)
     phone = seat(invitation, "phone", party("node", "phone", roles=("home",)))
     at = table(invitation, home, set_up="shop")
-    with pytest.raises(Refused, match="does not fit"):
+    with raises_code(Refused, "pairing-conflict"):
         meet(at, home, phone, till)
     parts = [one.me.part for one in (home, phone, till)]
     plan = encode(at.make(parts, [one.commitment for one in (home, till, phone)]))
-    with pytest.raises(Misbehaviour, match="a role that no screen"):
+    with raises_code(Misbehaviour, "invalid-plan", match="assigns a role"):
         till.receive(heard(plan))
 
 
@@ -386,7 +386,7 @@ def test_no_table_puts_its_own_client_in_the_place_of_the_first_devices(invitati
     """It would ask for payments for ever; all screens would show the same words."""
     seats = three(invitation)
     seats[0].begun = begun_at(table(invitation, seats[0]))
-    with pytest.raises(Misbehaviour, match="home-c"):
+    with raises_code(Misbehaviour, "plan-other-parties", match="home-c"):
         meet(table(invitation, seats[0]), *seats)  # whose coordinator and client are others of the same names
     assert seats[0].opening not in seats[0].send()
 
@@ -395,7 +395,7 @@ def test_no_table_changes_what_the_first_device_asked_for(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0], threshold=2)
     seats[0].begun = begun_at(at, threshold=3)
-    with pytest.raises(Misbehaviour, match="asked for another wallet"):
+    with raises_code(Misbehaviour, "plan-other-wallet"):
         meet(at, *seats)
 
 
@@ -405,7 +405,7 @@ def test_no_table_gives_a_till_the_policy_of_an_owner(invitation):
     seats[0].begun = PairingSetup(Wish("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     loose = tuple(ready_policy(READY["solo"], node.name, roster) for node in roster.nodes)
-    with pytest.raises(Misbehaviour, match="other policies"):
+    with raises_code(Misbehaviour, "plan-other-policies"):
         seats[0].receive(heard(changed(at.plan, policies=loose)))
     seats[0].receive(heard(at.plan))
 

@@ -6,6 +6,7 @@ import asyncio
 import os
 
 import pytest
+from worlds.pairings import raises_code
 from worlds.phone_owner import READY, SocketWorld
 
 from cluster.errors import AuthenticationError, StateError, StorageFault, UsageError, WrongPassphrase
@@ -44,7 +45,7 @@ def test_the_seed_lies_sealed_and_opens_with_its_passkey_alone() -> None:
         unsealed(device, b"g" * 32)
     with pytest.raises(WrongPassphrase):
         unsealed(device, b"")
-    with pytest.raises(StateError, match="its key already"):
+    with raises_code(StateError, "key-exists"):
         asyncio.run(phone.create(SECRET, PASSKEY, "phone", "node"))
 
 
@@ -61,9 +62,9 @@ def test_a_phone_without_a_wallet_is_locked_and_says_so() -> None:
     phone = phone_of(world)
     with pytest.raises(AuthenticationError):
         asyncio.run(phone.ask({"do": "status"}, None))
-    with pytest.raises(StateError, match="go on joining"):
+    with raises_code(StateError, "not-paired"):
         asyncio.run(phone.live(SECRET))
-    with pytest.raises(UsageError, match="names no cluster"):
+    with raises_code(UsageError, "invalid-link"):
         asyncio.run(phone.look("#nothing"))
 
 
@@ -112,16 +113,16 @@ def test_nothing_leaves_before_it_is_on_the_disk_and_nothing_after_that_failed()
 def test_known_answers_are_these_and_a_browser_that_computes_otherwise_opens_nothing(monkeypatch) -> None:
     selfcheck.check_answers()
     monkeypatch.setattr(selfcheck, "answers", lambda number: os.urandom(32))
-    with pytest.raises(selfcheck.ConfigError, match="computes wrongly"):
+    with raises_code(selfcheck.ConfigError, "self-test-failed"):
         selfcheck.check_answers()
 
 
 def test_the_page_gets_one_line_for_what_it_does_wrong() -> None:
     phone = BrowserPhone(object(), [], [])
     assert asyncio.run(phone.act("state", "{}")).startswith('{"reply": {"stage": "new"')
-    assert "does not know" in asyncio.run(phone.act("fly", "{}"))
+    assert "does not support" in asyncio.run(phone.act("fly", "{}"))
     assert "no key yet" in asyncio.run(phone.act("live", "{}", SECRET))
-    assert "invites nobody" in asyncio.run(phone.act("look", '{"link": "#d=localhost:7712"}'))
+    assert "contains no invitation" in asyncio.run(phone.act("look", '{"link": "#d=localhost:7712"}'))
 
 
 def test_a_lost_phone_comes_back_only_with_words_of_that_wallet() -> None:

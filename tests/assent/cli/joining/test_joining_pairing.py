@@ -1,12 +1,13 @@
-"""A device at the table, as `assent start` and `assent join` sit there: what it counts, and what it forgets."""
+"""The networked driver of a pairing: what it stores, when it renames a device, and what `assent status` shows."""
 
 from __future__ import annotations
 
 import dataclasses
-import io
 import os
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from e2e.tour import free_port
@@ -14,16 +15,17 @@ from msgspec.structs import replace
 from worlds.pairings import fresh_invitation, seat, table
 
 from assent._device.datadir import kdf_cost
-from assent._device.joining.awaited import awaited
+from assent._device.joining import join
 from assent._device.joining.device import Device
+from assent._device.joining.driver import Driver, begin_pairing
+from assent._device.joining.events import RepeatedAttempts
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
-from assent.cli.call import Call
-from assent.cli.joining.join import _agreed, _seated
-from assent.cli.joining.pairing import OFTEN, Pairing
-from assent.cli.output import Output
-from cluster.errors import Refused
+from assent.cli.joining.status import awaited
+from assent.events import ignore
+from cluster.errors import PeerError, Refused
 from cluster.joining.invitation import Invitation
 from cluster.joining.messages import Heard
+from cluster.joining.pairing import SUSPICIOUS_OPENINGS
 from cluster.joining.participant import PairingOver
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
@@ -31,17 +33,10 @@ from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 from cluster.transport.pairing import PairingListener
 
-CALL = Call(Output(as_json=False), None, None)
 
-
-class Line:
-    """A line to a table, which hears and says whatever a test wants."""
-
-    def __init__(self, receive):
-        self.receive = receive
-
-    def ask(self, message, patience_s):
-        return self.receive(message)
+def connection(receive):
+    """Return a connection whose replies come from `receive`."""
+    return SimpleNamespace(ask=lambda message, patience_s: receive(message))
 
 
 @pytest.fixture
@@ -53,104 +48,121 @@ def phone(tmp_path: Path) -> Device:
     return device
 
 
-def test_each_opening_is_counted_however_early_the_plan_comes(phone, capsys):
-    """A liar answers the first message with the plan, hides the words, and tries until they fit."""
-    invitation = fresh_invitation()
+def test_each_opening_is_stored_as_counted_before_it_is_sent(phone):
+    """A malicious server answers the first message with the plan, withholds the codes, and retries."""
+    invitation, events = fresh_invitation(), []
     progress = Progress(PROGRESS_VERSION, str(invitation))
-    for tried in range(1, OFTEN + 2):
+    for attempt in range(1, SUSPICIOUS_OPENINGS + 2):
         home = seat(invitation, "home")
-        at = table(invitation, home, nodes=2)
-        at.receive(home.send(), 0)
+        server = table(invitation, home, nodes=2)
+        server.receive(home.send(), 0)
 
-        def silent(message, at=at):
-            answer = at.receive(message, 0)
-            if any(one.opening for one in at._sitting.values()):
-                raise KeyboardInterrupt  # nothing comes any more, and the owner gives up
-            return answer
+        def withholding(message, server=server):
+            reply = server.receive(message, 0)
+            if any(device.opening for device in server._devices.values()):
+                raise KeyboardInterrupt  # no reply comes, and the owner gives up
+            return reply
 
-        pairing = Pairing.of(CALL, phone, Line(silent), progress)
-        pairing.sit()
         with pytest.raises(KeyboardInterrupt):
-            pairing.agree()
+            Driver(phone, connection(withholding), None, events.append).run(begin_pairing(phone, progress))
         progress = kept(phone.datadir, "node", Progress)
-        assert progress.unanswered == tried
-    assert "somebody may be trying until the words fit" in capsys.readouterr().err
+        assert progress.unanswered == attempt
+    assert [event for event in events if isinstance(event, RepeatedAttempts)] == [RepeatedAttempts(3)]
 
 
-def agreed(phone: Device) -> Progress:
-    """The phone's owner has said yes, and the command was interrupted."""
+def approved(phone: Device) -> Progress:
+    """Return the progress of a phone whose command was interrupted after its owner approved."""
     invitation = fresh_invitation()
     home, own = seat(invitation, "home"), seat(invitation, "phone", phone.me)
-    at = table(invitation, home, nodes=2)
+    server = table(invitation, home, nodes=2)
     for _ in range(3):
-        for one in (home, own):
-            one.receive(at.receive(one.send(), 0))
-    return Progress(PROGRESS_VERSION, str(invitation), agreed=own.agree())
+        for participant in (home, own):
+            participant.receive(server.receive(participant.send(), 0))
+    return Progress(PROGRESS_VERSION, str(invitation), on_paper=True, agreed=own.agree())
 
 
-def over(message: bytes) -> bytes:
+def restarted(message: bytes) -> bytes:
     return encode(Heard(1, "other-plan", "", "regtest", 2, ()))
 
 
-def test_a_yes_to_what_is_over_does_not_stand_in_the_way(phone):
-    """The first device began anew meanwhile, and says: the same command again."""
-    progress = agreed(phone)
+def test_an_approval_of_an_aborted_pairing_is_forgotten(phone):
     with pytest.raises(PairingOver):
-        Pairing.of(CALL, phone, Line(over), progress).sit()
+        Driver(phone, connection(restarted), None, ignore).run(begin_pairing(phone, approved(phone)))
     progress = kept(phone.datadir, "node", Progress)
     assert progress.agreed is None
-    assert Pairing.of(CALL, phone, Line(over), progress).seat.opening, "it can sit down as a new one"
+    assert begin_pairing(phone, progress).participant.opening, "it can join again with a new opening"
 
 
-def test_no_table_ends_what_stands_on_the_disk(phone):
-    progress = replace(agreed(phone), accepted=True)
-    pairing = Pairing.of(CALL, phone, Line(over), progress)
-    with pytest.raises(Refused):
-        pairing.agree()
-    assert pairing.progress == progress
+def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(phone, monkeypatch):
+    """The device missed the rejection of its pairing, and the first device now has another invitation."""
+    progress, invitation = approved(phone), fresh_invitation()
+    keep(phone.datadir, "node", progress)
+    owner = SimpleNamespace(unlock=lambda datadir: (phone.passphrase, phone.seed))
+    options = join.JoinOptions(phone.datadir.root, "regtest", str(invitation))
+
+    def silent(message):
+        raise PeerError("no reply")
+
+    def serving(receive):
+        return lambda to, socks: nullcontext(connection(receive if to == invitation else silent))
+
+    monkeypatch.setattr(join, "connect", serving(silent))
+    with pytest.raises(PeerError):
+        join.join_wallet(options, owner, ignore)
+    assert kept(phone.datadir, "node", Progress) == progress
+    monkeypatch.setattr(join, "connect", serving(restarted))
+    with pytest.raises(PairingOver):
+        join.join_wallet(options, owner, ignore)
+    assert kept(phone.datadir, "node", Progress) == replace(progress, invitation=str(invitation), agreed=None)
 
 
 def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch):
-    """A kill between the last yes and that line: else this device dials for ever where nobody can reach it."""
-    monkeypatch.setattr("assent.cli.joining.pairing.TOLD_S", 0.1)
-    progress, port = agreed(phone), free_port()
+    """Otherwise a device killed just after the last approval would keep connecting to an unreachable address."""
+    monkeypatch.setattr("assent._device.joining.driver.NOTIFY_S", 0.1)
+    progress, port = approved(phone), free_port()
     corrected = Invitation(f"127.0.0.1:{port}", Invitation.read(progress.invitation).secret)
     progress = replace(progress, accepted=True, invitation=str(corrected))
     with PairingListener(corrected.endpoint, corrected.line_key.secret):
-        _agreed(CALL, phone, progress)
+        join._pair(phone, progress, None, ignore)
     assert read_config(phone.datadir).coordinators == {"home-coordinator": corrected.endpoint}
 
 
 @pytest.mark.parametrize("is_half_renamed", [False, True])
-def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, monkeypatch, is_half_renamed):
-    """Two owners join at once, and both take the name that is proposed."""
+def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, is_half_renamed):
+    """Two owners join at once, and both accept the suggested name."""
     invitation, identity = fresh_invitation(), phone.part().identity
     home = seat(invitation, "home")
-    at = table(invitation, home)
-    for one in (home, seat(invitation, "phone")):
-        at.receive(one.send(), 0)
+    server = table(invitation, home)
+    for participant in (home, seat(invitation, "phone")):
+        server.receive(participant.send(), 0)
+    answers = [] if is_half_renamed else ["home", ""]
     if is_half_renamed:
         phone.name = "offline"
         phone.settle(lambda config: dataclasses.replace(config, name="offline"))
-    else:
-        monkeypatch.setattr("sys.stdin", io.StringIO("home\n\n"))
-    line = Line(lambda message: at.receive(message, 0))
-    pairing = _seated(CALL, phone, line, Progress(PROGRESS_VERSION, str(invitation)))
-    assert pairing.seat.heard.names == ("home", "phone", "offline")
-    assert (read_config(phone.datadir).name, phone.part().identity) == ("offline", identity)
+
+    def interrupt():
+        raise KeyboardInterrupt
+
+    owner = SimpleNamespace(device_name=lambda suggestion: answers.pop(0) or suggestion)
+    driver = Driver(phone, connection(lambda message: server.receive(message, 0)), owner, ignore, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        join._run_under_free_name(driver, Progress(PROGRESS_VERSION, str(invitation)))
+    assert [part.name for part in server._parts.values()] == ["home", "phone", "offline"]
+    assert (read_config(phone.datadir).name, phone.part().identity, answers) == ("offline", identity, [])
 
 
-def test_no_table_renames_a_device_after_its_yes(phone):
-    line = Line(lambda message: encode(Heard(1, "name", "phone", "regtest", 2, ())))
-    with pytest.raises(Refused, match="there is a phone already"):
-        _seated(CALL, phone, line, agreed(phone))
+def test_no_server_renames_a_device_after_its_approval(phone):
+    taken = connection(lambda message: encode(Heard(1, "name", "phone", "regtest", 2, ())))
+    with pytest.raises(Refused) as caught:
+        join._run_under_free_name(Driver(phone, taken, None, ignore), approved(phone))
+    assert caught.value.code == "name-taken"
 
 
 @pytest.mark.parametrize(
     ("others", "says"),
     [
         (["laptop"], "here: phone, laptop\n  waiting for 1 more"),
-        (["laptop", "offline"], "waiting for the yes at phone, laptop, offline"),
+        (["laptop", "offline"], "waiting for the approval at phone, laptop, offline"),
     ],
 )
 def test_status_counts_those_who_have_come(phone, others, says):

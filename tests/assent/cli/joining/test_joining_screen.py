@@ -1,4 +1,4 @@
-"""What an owner sees and types at the meeting, and what a command refuses before it makes anything."""
+"""What an owner sees and types during a pairing, and what a command refuses before it creates anything."""
 
 from __future__ import annotations
 
@@ -7,30 +7,45 @@ from types import SimpleNamespace
 
 import click
 import pytest
-from worlds.pairings import READY, fresh_invitation, meet, table, three
+from worlds.pairings import READY, fresh_invitation, meet, seat, table, three, treasurer
 
+from assent._device.joining import prepare
+from assent._device.joining.owner import compare_codes
 from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep, kept
-from assent.cli.call import Call, PassphraseSource
 from assent.cli.commands import run
-from assent.cli.joining import commands, pairing, screen
-from assent.cli.output import Output
-from cluster.errors import PeerError, StateError, UsageError
+from assent.cli.joining import screen
+from assent.cli.joining.terminal_owner import TerminalOwner
+from cluster.errors import StateError, UsageError
+from cluster.joining.pairing import Pairing
 from cluster.joining.planning import ready_policy
 from cluster.storage.datadir import DataDir
 
 
 class Screen:
-    """Takes what is said; answers what is asked, in order."""
+    """A terminal that records its output and gives prepared answers, in order."""
 
-    def __init__(self, monkeypatch, *answers):
+    def __init__(self, monkeypatch, *answers, verbose=False):
         self.lines, self.answers = [], list(answers)
-        self.output = SimpleNamespace(talk=lambda text="": self.lines.append(text))
+        output = SimpleNamespace(talk=lambda text="", level=None: self.lines.append(text), verbose=verbose)
         monkeypatch.setattr(click, "prompt", self.asked)
         monkeypatch.setattr(click, "confirm", self.asked)
+        terminal = SimpleNamespace(isatty=lambda: True)
+        monkeypatch.setattr(
+            "assent.cli.joining.terminal_owner.sys", SimpleNamespace(stdin=terminal, stderr=terminal)
+        )
+        self.owner = TerminalOwner(SimpleNamespace(output=output))
 
     def asked(self, question, **_):
         self.lines.append(question)
         return self.answers.pop(0)
+
+    def approves(self, participant) -> bool:
+        """Run the comparison for a participant, and return True if it ends in an approval."""
+        participant.yes, participant.refuses = b"", False
+        pairing = Pairing(participant, Progress(PROGRESS_VERSION))
+        compare_codes(pairing, pairing.step().action, self.owner)
+        assert pairing.is_rejected == (pairing.progress.agreed is None)
+        return not pairing.is_rejected
 
     @property
     def text(self) -> str:
@@ -41,12 +56,15 @@ class Screen:
 def met():
     invitation = fresh_invitation()
     seats = three(invitation)
-    at = table(invitation, seats[0])
-    meet(at, *seats)
+    meet(table(invitation, seats[0]), *seats)
     return seats
 
 
-def test_the_right_words_are_the_yes_however_they_are_typed(met, monkeypatch):
+def codes_for(participant) -> list[str]:
+    return [" ".join(words) for _, words in participant.asked]
+
+
+def test_the_right_code_approves_however_it_is_typed(met, monkeypatch):
     [(name, words)] = met[0].asked
     for typed in (
         " ".join(words),
@@ -55,94 +73,93 @@ def test_the_right_words_are_the_yes_however_they_are_typed(met, monkeypatch):
         " ".join(word[:4] for word in words),
     ):
         shown = Screen(monkeypatch, typed)
-        assert screen.owner_agrees(shown, met[0], READY)
-        assert f"only {name} shows" in shown.lines[-1]
+        assert shown.approves(met[0])
+        assert f"shown on {name}" in shown.lines[-1]
         assert " ".join(met[0].own) in shown.text
         assert " ".join(words) not in shown.text
 
 
-def test_other_words_are_no_yes(met, monkeypatch):
+def test_any_other_code_rejects(met, monkeypatch):
     [(_, words)] = met[0].asked
-    for typed in (
-        "no",
-        "",
-        "yes",
-        words[0],
-        " ".join(reversed(words)),
-        " ".join(met[0].own),
-        " ".join((*words, words[0])),
-    ):
-        assert not screen.owner_agrees(Screen(monkeypatch, typed, typed), met[0], READY)
-    assert screen.owner_agrees(Screen(monkeypatch, "dry rose", " ".join(words)), met[0], READY), (
-        "a slip is forgiven"
-    )
+    wrong = (words[:1], reversed(words), met[0].own, (*words, words[0]))
+    for typed in ("no", "", "yes", *map(" ".join, wrong)):
+        assert not Screen(monkeypatch, typed, typed).approves(met[0])
+    assert Screen(monkeypatch, "dry rose", " ".join(words)).approves(met[0]), "one typo is forgiven"
 
 
-def test_who_looks_at_one_screen_only_is_asked_whether_all_are_their_own(monkeypatch):
-    """Else an evil first device says that all have one owner, invents the others, and shows the right words itself."""
+def test_an_owner_who_checks_one_code_is_asked_whether_all_devices_are_their_own(monkeypatch):
+    """Otherwise a malicious first device claims one owner, invents the others, and shows the right code itself."""
     for set_up, count in (("solo", 1), ("couple", 2)):
         invitation = fresh_invitation()
         seats = three(invitation)
         meet(table(invitation, seats[0], set_up=set_up), *seats)
-        shown = Screen(monkeypatch, *(" ".join(words) for _, words in seats[2].asked))
-        assert screen.owner_agrees(shown, seats[2], READY)
-        last = shown.lines[-count - 1 :]
-        assert ("is not your own, type no" in last[0]) == (set_up == "solo"), (
-            "just before the words are typed"
-        )
+        shown = Screen(monkeypatch, *codes_for(seats[2]))
+        assert shown.approves(seats[2])
+        assert ("is not your own, type no" in shown.lines[-count - 1]) == (set_up == "solo")
 
 
-def test_a_policy_of_somebody_elses_is_marked_line_by_line_and_asked_about(met, monkeypatch):
-    """It could hold the words that another screen expects, or move the cursor."""
-    words = " ".join(met[0].asked[0][1])
-    foreign = dict(READY, solo=READY["solo"].replace("pocket-money", "small"))
+def test_a_custom_policy_is_marked_line_by_line_and_asked_about(met, monkeypatch):
+    """It could contain the code that another device expects, or move the cursor."""
+    other = dict(READY, solo=READY["solo"].replace("pocket-money", "small"))
+    monkeypatch.setattr("assent._device.joining.owner.ready_profiles", lambda: other)
     text = met[0].read.plan.policies[0]
     assert text == ready_policy(READY["solo"], "home", met[0].read.roster)
-    shown = Screen(monkeypatch, True, True, words)
-    assert screen.owner_agrees(shown, met[0], foreign)
+    shown = Screen(monkeypatch, True, True, *codes_for(met[0]), verbose=True)
+    assert shown.approves(met[0])
     for line in text.splitlines():
         assert f"{screen.MARK}{line}" in shown.text
-    assert "A policy of its own, as shown above." in shown.text
-    assert not screen.owner_agrees(Screen(monkeypatch, False), met[0], foreign), (
-        "and a no ends it before any word"
+    summary = shown.text.partition("Wallet savings")[2]
+    assert summary.splitlines()[4].split() == ["any", "amount", "anyone", "nobody"]
+    assert "friends" not in summary, "no text of a custom policy appears unmarked"
+    assert not Screen(monkeypatch, False).approves(met[0]), (
+        "declining it rejects before any code is asked for"
     )
 
 
-def test_after_three_openings_without_words_it_warns(met, monkeypatch, tmp_path):
-    """Who hides the words could try until they fit: each opening is counted before it leaves."""
-    datadir = DataDir(tmp_path, "regtest")
-    datadir.create()
-    shown = Screen(monkeypatch)
-    device = SimpleNamespace(datadir=datadir, role="node")
-    one = pairing.Pairing(shown, device, None, met[0], Progress(PROGRESS_VERSION, "x", True))
-    for count in range(1, 4):
-        one._about_to_open()
-        assert kept(datadir, "node", Progress).unanswered == count
-    assert not shown.lines
-    one._about_to_open()
-    assert "trying until the words fit" in shown.text
+def test_the_summary_is_a_table_with_the_way_to_the_full_policies(met, monkeypatch):
+    shown = Screen(monkeypatch, *codes_for(met[0]))
+    shown.approves(met[0])
+    assert (
+        """
+  Up to                             To                  Who must approve
+  --------------------------------  ------------------  ------------------------
+  0.002 BTC (200,000 sat) each      anyone              nobody
+  0.01 BTC (1,000,000 sat) per 24h
+  0.1 BTC (10,000,000 sat) each     list "friends"      nobody
+  1 BTC (100,000,000 sat) per 7d    this wallet
+  any amount                        anyone              the owner, on 2 of home,
+                                                        offline, phone
+"""
+        in shown.text
+    )
+    assert "Full policy of home, offline: `assent pages solo.yaml`" in shown.text
+    assert "Full policy of phone: `assent pages drawer.yaml`" in shown.text
+    verbose = Screen(monkeypatch, *codes_for(met[0]), verbose=True)
+    verbose.approves(met[0])
+    assert "  home:" in verbose.text.splitlines()
+    assert "  home:" not in shown.text.splitlines()
 
 
-def test_a_line_that_is_down_costs_nothing(met, monkeypatch):
-    shown = Screen(monkeypatch)
+@pytest.mark.parametrize("set_up", ["solo", "couple", "shop", "company"])
+def test_the_summary_fits_80_columns_with_the_longest_names(set_up, monkeypatch):
+    invitation = fresh_invitation()
+    seats = [seat(invitation, letter * 31) for letter in "xyz"]
+    seats += [treasurer(invitation, letter * 31) for letter in ("vw" if set_up == "company" else "")]
+    meet(table(invitation, seats[0], people=len(seats) - 3, set_up=set_up), *seats)
+    shown = Screen(monkeypatch, *codes_for(seats[0]))
+    assert shown.approves(seats[0])
+    assert max(map(len, shown.text.splitlines())) <= 80
 
-    def silent(message, patience_s):
-        raise PeerError("nobody answers")
 
-    one = pairing.Pairing(shown, None, SimpleNamespace(ask=silent), met[0], Progress(PROGRESS_VERSION))
-    one._exchange(), one._exchange()
-    assert len(shown.lines) == 1
-
-
-def test_no_device_is_called_what_no_other_would_take(tmp_path, monkeypatch):
-    for name, says in (
-        ("dry-rose", "two words that a screen shows"),
-        ("My Phone", "a name is"),
-        ("x" * 32, "a name is"),
+def test_no_device_gets_a_name_that_the_others_would_reject(tmp_path, monkeypatch):
+    for name, code in (
+        ("dry-rose", "name-like-code"),
+        ("My Phone", "invalid-name"),
+        ("x" * 32, "invalid-name"),
     ):
-        Screen(monkeypatch, name)
-        with pytest.raises(UsageError, match=says):
-            commands.device_name(DataDir(tmp_path, "regtest"), "phone")
+        with pytest.raises(UsageError) as caught:
+            prepare.device_name(DataDir(tmp_path, "regtest"), Screen(monkeypatch, name).owner, "phone")
+        assert caught.value.code == code
 
 
 def test_where_somebody_lives_nothing_is_changed(tmp_path, capfd):
@@ -163,9 +180,9 @@ def test_where_somebody_lives_nothing_is_changed(tmp_path, capfd):
         == 0
     )
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
-    call = SimpleNamespace(datadir=tmp_path / "home")
-    with pytest.raises(StateError, match="here is coordinator relay already"):
-        commands.place_here(call, "regtest")
+    with pytest.raises(StateError, match="coordinator relay") as caught:
+        prepare.setup_datadir(tmp_path / "home", "regtest")
+    assert caught.value.code == "datadir-exists"
     assert before == {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
 
 
@@ -174,29 +191,28 @@ def test_progress_of_another_version_or_damaged_is_named(tmp_path):
     datadir.create()
     assert kept(datadir, "node", Progress) is None
     keep(datadir, "node", Progress(PROGRESS_VERSION + 1))
-    with pytest.raises(StateError, match="another version"):
+    with pytest.raises(StateError) as caught:
         kept(datadir, "node", Progress)
+    assert caught.value.code == "progress-version"
     (datadir.path / "joining").write_bytes(os.urandom(9))
-    with pytest.raises(StateError, match="makes no sense"):
+    with pytest.raises(StateError) as caught:
         kept(datadir, "node", Progress)
+    assert caught.value.code == "malformed-progress"
 
 
 @pytest.mark.parametrize("words", [["start"], ["join"], ["join", "127.0.0.1:1/x"]])
-def test_without_a_terminal_nobody_could_compare(words, capfd):
+def test_without_a_terminal_nobody_could_compare(words, last_error):
     assert run(words) == 2
-    assert "at a terminal" in capfd.readouterr().err
+    assert last_error() == "terminal-required"
 
 
-def test_where_only_the_seed_is_missing_nothing_is_made_anew(tmp_path):
-    """Its owner would be given another sheet, and take the old one, which holds a share, for worthless."""
+def test_where_only_the_seed_is_missing_nothing_is_created(tmp_path):
+    """Otherwise its owner would get a new seed phrase and discard the old one, which holds a share."""
     datadir = DataDir(tmp_path, "regtest")
     datadir.create()
     keep(datadir, "node", Progress(PROGRESS_VERSION, on_paper=True))
     datadir.database.write_bytes(b"the records of a wallet")
-    secret = tmp_path / "secret"
-    secret.write_text("hush")
-    secret.chmod(0o600)
-    call = Call(Output(as_json=False), tmp_path, None, PassphraseSource(secret))
-    with pytest.raises(StateError, match="restore it from its seed phrase"):
-        commands.device_here(call, datadir, "node", "phone", 19)
+    with pytest.raises(StateError) as caught:
+        prepare.open_device(datadir, None, "node", "phone", 19)
+    assert caught.value.code == "seed-missing"
     assert datadir.database.read_bytes() == b"the records of a wallet"

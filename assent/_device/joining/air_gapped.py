@@ -1,0 +1,198 @@
+"""An air-gapped signer's driver for the pairing state machine.
+
+Each run processes one bundle, and the device may be switched off between runs. So, unlike a networked device, it
+stores its opening, encrypted, and pins it to the first plan that it receives.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._device.joining.device import Device
+from assent._device.joining.events import NameInUse, OwnCode, PlanRejected, RoundTripDone, event_of
+from assent._device.joining.owner import Owner, compare_codes
+from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.progress import Progress, keep
+from assent.events import Progress as Report
+from cluster.errors import ConfigError, StateError, UsageError
+from cluster.joining.messages import Heard
+from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send, check_name, check_network
+from cluster.joining.participant import NameTaken, PairingOver, Participant
+from cluster.joining.plan import Read
+from cluster.messages.codec import decode, encode
+from cluster.messages.types import Bytes32
+from cluster.node.vault import Vault
+from cluster.offline.envelope import ServerEnvelope
+from cluster.settings.files import profile_of_text
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_private, write_private
+from policy.linting.offline import offline
+
+__all__ = ["PairingAnswer", "answer_pairing", "participant_file"]
+
+
+@dataclass(frozen=True, slots=True)
+class PairingAnswer:
+    """An air-gapped signer's name, and its message to carry back to the pairing server."""
+
+    name: str
+    message: bytes
+
+
+class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A pairing's encrypted opening, and the server's reply with the only plan for which it may be revealed."""
+
+    meeting: Bytes32
+    sealed: bytes
+    heard: bytes = b""
+
+
+def participant_file(datadir: DataDir) -> Path:
+    """Return the path of the file that stores an air-gapped signer's opening."""
+    return datadir.path / "joining-seat"
+
+
+def answer_pairing(
+    root: Path | None,
+    network: str | None,
+    bundle: ServerEnvelope,
+    owner: Owner,
+    report: Report,
+    kdf_memory_mib: int | None = None,
+) -> PairingAnswer:
+    """Process one bundle from the pairing server, creating this device first if it is new."""
+    try:
+        state = decode(bundle.heard, Heard)
+    except ValueError:
+        raise UsageError(
+            "this bundle is damaged or from another version of Assent; export it again",
+            code="malformed-bundle",
+        ) from None
+    check_network(state.network, network)
+    datadir = setup_datadir(root, state.network)
+    with setup_lock(datadir, "join"):
+        name = device_name(datadir, owner, "" if "offline" in state.names else "offline")
+        device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
+        message = _RoundTrip(device, back_up_seed(device, progress, owner), bundle, owner, report).answer()
+    return PairingAnswer(device.name, message)
+
+
+class _RoundTrip:
+    """The processing of one bundle."""
+
+    def __init__(
+        self, device: Device, progress: Progress, bundle: ServerEnvelope, owner: Owner, report: Report
+    ) -> None:
+        self._device, self._bundle, self._owner, self._report = device, bundle, owner, report
+        keys = device.seed.keys(device.datadir.network)
+        self._vault = Vault(keys.secrets, keys.sealing_key())
+        self._file = participant_file(device.datadir)
+        self._progress = progress
+        self._opening = self._stored_opening() or self._new_opening()
+
+    def answer(self) -> bytes:
+        """Return the message for the server, after storing everything that it depends on."""
+        pairing = self._receive()
+        participant = pairing.participant
+        if participant.yes and participant.words is not None and participant.missing:
+            self._report(OwnCode(participant.own))
+        try:
+            message = self._run(pairing)
+        except PairingOver:
+            if self._opening.heard:
+                self._opening = self._new_opening()
+            pairing = self._restore()
+            message = self._run(pairing)
+        participant = pairing.participant
+        steps_done = 1 + (participant.read is not None) + bool(participant.yes) + participant.kept
+        self._report(PlanRejected() if pairing.is_rejected else RoundTripDone(steps_done))
+        return message
+
+    def _receive(self) -> Pairing:
+        pairing = self._restore()
+        try:
+            pairing.receive(self._bundle.heard)
+        except NameTaken as error:
+            if not pairing.may_rename:
+                raise
+            if self._device.name in error.names:
+                self._report(NameInUse(self._device.name))
+                self._device.rename(check_name(self._owner.device_name("")))
+            return self._restore()
+        if pairing.participant.read is not None and not self._opening.heard:
+            self._check_needs_no_clock(pairing.participant.read)
+        return pairing
+
+    def _run(self, pairing: Pairing) -> bytes:
+        """Step the machine until it has a message for the server."""
+        while True:
+            step = pairing.step()
+            if step.store is not None:
+                self._store(step.store)
+            for notice in step.notices:
+                self._report(event_of(notice))
+            match step.action:
+                case Send(message) | Done(_, message):
+                    if pairing.participant.read is not None and not self._opening.heard:
+                        self._pin_plan()
+                    return message
+                case Compare() as comparison:
+                    compare_codes(pairing, comparison, self._owner)
+                case Accept(plan, progress):
+                    self._device.accept(plan)
+                    self._store(progress)
+                    pairing.accepted()
+                case Abort(error):
+                    raise error
+
+    def _restore(self) -> Pairing:
+        """Rebuild the machine from the stored opening, pinned plan and approval."""
+        stored = self._opening
+        opening = self._vault.unseal(stored.meeting, stored.sealed)
+        participant = Participant(stored.meeting, self._device.me, profile_of_text, opening)
+        if stored.heard:
+            participant.receive(stored.heard)
+        participant.yes = b"" if self._progress.agreed is None else self._progress.agreed.yes
+        return Pairing(participant, self._progress, is_revealed=bool(stored.heard))
+
+    def _stored_opening(self) -> _StoredOpening | None:
+        try:
+            stored = decode(read_private(self._file), _StoredOpening) if self._file.exists() else None
+        except ValueError as error:
+            raise StateError(f"{self._file} is malformed: {error}", code="malformed-progress") from None
+        return stored if stored is not None and stored.meeting == self._bundle.meeting else None
+
+    def _new_opening(self) -> _StoredOpening:
+        """Store a fresh opening, because one that was revealed for a plan must never be used for another."""
+        if self._progress.accepted:
+            raise UsageError(
+                "this device has already joined a wallet, and this bundle is from another pairing",
+                code="already-paired",
+            )
+        self._store(replace(self._progress, agreed=None))
+        pairing_id = self._bundle.meeting
+        stored = _StoredOpening(pairing_id, self._vault.seal(pairing_id, os.urandom(32), os.urandom(32)))
+        write_private(self._file, encode(stored))
+        return stored
+
+    def _pin_plan(self) -> None:
+        """Store the plan before the opening is sent, or the server could try other plans until the codes match."""
+        self._opening = replace(self._opening, heard=self._bundle.heard)
+        write_private(self._file, encode(self._opening))
+
+    def _check_needs_no_clock(self, plan: Read) -> None:
+        if any(offline(plan.profiles[plan.place])):
+            raise ConfigError(
+                "the policy planned for this device needs a clock; on the first device, start again with "
+                f"`assent start --offline {self._device.name}`",
+                code="policy-needs-clock",
+            )
+
+    def _store(self, progress: Progress) -> None:
+        self._progress = progress
+        keep(self._device.datadir, "node", progress)

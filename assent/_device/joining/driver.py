@@ -1,0 +1,136 @@
+"""A networked device's driver for the pairing state machine, and its connection to the pairing server."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from assent._device.joining.device import Device
+from assent._device.joining.events import event_of
+from assent._device.joining.owner import Owner, compare_codes
+from assent._device.joining.progress import Invited, Progress, keep
+from assent.events import Progress as Report
+from cluster.errors import ClusterError, PeerError
+from cluster.joining.invitation import Invitation
+from cluster.joining.messages import Heard
+from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send
+from cluster.joining.participant import read_heard
+from cluster.joining.planning import PairingSetup
+from cluster.settings.files import profile_of_text
+from cluster.transport import listening_at
+from cluster.transport.pairing import PairingConnection
+from cluster.transport.profile import loopback_of
+
+__all__ = ["REPLY_S", "Driver", "begin_pairing", "connect", "local_endpoint", "look", "notify"]
+
+REPLY_S = 5.0
+POLL_S = 0.1
+
+NOTIFY_S = 10.0
+"""How long a device waits for the server to acknowledge its last message, before it continues anyway."""
+
+
+def connect(invitation: Invitation, endpoint: str = "", socks: str = "") -> PairingConnection:
+    """Connect to the pairing server, at `endpoint` if given and else at the invitation's address."""
+    return PairingConnection(
+        endpoint or invitation.endpoint, invitation.line_key.public, os.urandom(32), socks
+    )
+
+
+def local_endpoint(invited: Invited) -> str:
+    """Return the endpoint at which the first device reaches its own pairing server, and later its coordinator."""
+    return loopback_of(invited.bind or listening_at(Invitation.read(invited.invitation).endpoint))
+
+
+def look(invitation: Invitation, socks: str = "") -> Heard:
+    """Return the state of a pairing without joining it. Raise PeerError or Refused if it cannot be joined."""
+    with connect(invitation, socks=socks) as connection:
+        try:
+            reply = connection.ask(b"", REPLY_S)
+        except PeerError:
+            raise _unreachable(invitation) from None
+    return read_heard(reply)
+
+
+def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
+    """Return the state machine for a device's stored progress, with a fresh opening."""
+    return Pairing.begin(device.me, progress, os.urandom(32), profile_of_text, setup)
+
+
+def notify(connection: PairingConnection, done: Done) -> None:
+    """Tell the server that this device has stored the plan. The server may have shut down already."""
+    with suppress(ClusterError):
+        connection.ask(done.message, NOTIFY_S)
+
+
+def _unreachable(invitation: Invitation) -> PeerError:
+    return PeerError(
+        f"no answer at {invitation.where} for this invitation; check that `assent start` is running there and that "
+        "this device can reach that address",
+        code="unreachable",
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Driver:
+    """Carries out the steps of a pairing with a device's disk, connection and owner."""
+
+    device: Device
+    connection: PairingConnection
+    owner: Owner
+    report: Report
+    on_admitted: Callable[[], None] = lambda: None
+    """Called once, after the server's first reply that admits this device."""
+    check_server: Callable[[], None] = lambda: None
+    """Called when a reply is missing. On the first device, it raises if the server's process has exited."""
+
+    def run(self, pairing: Pairing) -> Done:
+        """Run a pairing until the plan that all owners approved is stored on this device.
+
+        Raises:
+            Refused: an owner rejected the plan, or the server does not admit this device.
+            PeerError: the server has never replied, or its reply is unreadable.
+            Misbehaviour: the server's replies are invalid or inconsistent.
+        """
+        is_admitted, pause_s = False, 0.0
+        while True:
+            step = pairing.step()
+            if step.store is not None:
+                keep(self.device.datadir, self.device.role, step.store)
+            if (
+                not is_admitted
+                and pairing.participant.heard is not None
+                and not isinstance(step.action, Abort)
+            ):
+                is_admitted = True
+                self.on_admitted()
+            for notice in step.notices:
+                self.report(event_of(notice))
+            match step.action:
+                case Send(message):
+                    time.sleep(pause_s)
+                    self._exchange(pairing, message)
+                    pause_s = POLL_S
+                case Compare() as comparison:
+                    compare_codes(pairing, comparison, self.owner)
+                case Accept(plan, progress):
+                    self.device.accept(plan)
+                    keep(self.device.datadir, self.device.role, progress)
+                    pairing.accepted()
+                case Abort(error):
+                    raise error
+                case Done() as done:
+                    return done
+
+    def _exchange(self, pairing: Pairing, message: bytes) -> None:
+        try:
+            reply = self.connection.ask(message, REPLY_S)
+        except PeerError:
+            if not pairing.is_rejected:  # a rejection must be stored even if the server is gone
+                self.check_server()
+            pairing.no_reply(_unreachable(Invitation.read(pairing.progress.invitation)))
+        else:
+            pairing.receive(reply)

@@ -1,0 +1,160 @@
+"""Progress events of `assent start`, `assent join` and `assent offline join`."""
+
+from __future__ import annotations
+
+from typing import ClassVar, assert_never
+
+from assent.events import Event, Level
+from cluster.joining import pairing
+from cluster.joining.keygen import Awaited
+
+
+class InvitedBy(Event, frozen=True):
+    """The first device answered. `host` is its name, or "" if it has not joined its own pairing yet."""
+
+    host: str
+    network: str
+
+    def describe(self) -> str:
+        return f"{self.host or 'a device'} invites this device to a wallet on {self.network}"
+
+
+class NameInUse(Event, frozen=True):
+    """Another device joined under this device's name first."""
+
+    level: ClassVar[Level] = Level.WARNING
+    name: str
+
+    def describe(self) -> str:
+        return f"the name {self.name} is taken; choose another and write it next to the seed phrase, which stays valid"
+
+
+class DevicesJoined(Event, frozen=True):
+    """The set of devices in the pairing changed."""
+
+    names: tuple[str, ...]
+    expected: int
+
+    def describe(self) -> str:
+        missing = self.expected - len(self.names)
+        joined = f"joined: {', '.join(self.names)} ({len(self.names)} of {self.expected})"
+        return f"{joined}; waiting for {missing} more to run `assent join`" if missing > 0 else joined
+
+
+class AwaitingApprovals(Event, frozen=True):
+    """The owners of these devices have not approved the plan yet."""
+
+    names: tuple[str, ...]
+
+    def describe(self) -> str:
+        return f"waiting for the confirmation codes to be typed on {', '.join(self.names)}"
+
+
+class AwaitingStorage(Event, frozen=True):
+    """These devices have not stored the approved plan yet."""
+
+    names: tuple[str, ...]
+
+    def describe(self) -> str:
+        return (
+            f"waiting for {', '.join(self.names)} to finish pairing (if interrupted, run `assent join` there)"
+        )
+
+
+class FirstDeviceSilent(Event, frozen=True):
+    """The pairing server stopped replying."""
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        return "the first device does not answer; is `assent start` running there? Retrying (Ctrl-C to stop)"
+
+
+class RepeatedAttempts(Event, frozen=True):
+    """Several pairings ended after this device revealed its opening, without an approval."""
+
+    level: ClassVar[Level] = Level.WARNING
+    count: int
+
+    def describe(self) -> str:
+        return (
+            f"warning: {self.count} pairings got this far and did not finish. Unless you know why, an attacker may be "
+            "retrying until the codes match: use another network and a new invitation."
+        )
+
+
+class StartingProcesses(Event, frozen=True):
+    """This device's node is being started in the background."""
+
+    def describe(self) -> str:
+        return "starting this device's node in the background..."
+
+
+class GeneratingKey(Event, frozen=True):
+    """These nodes are generating the wallet's key."""
+
+    names: tuple[str, ...]
+
+    def describe(self) -> str:
+        return f"generating the key; keep {', '.join(self.names)} running"
+
+
+class AwaitingKeygen(Event, frozen=True):
+    """This node entered a new phase of key generation."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    awaited: Awaited
+
+    def describe(self) -> str:
+        return f"waiting for {self.awaited.value}"
+
+
+class AwaitingProposal(Event, frozen=True):
+    """All owners approved, and the first device has yet to propose the wallet."""
+
+    def describe(self) -> str:
+        return "all owners approved; waiting for `assent start` on this device to propose the wallet..."
+
+
+class OwnCode(Event, frozen=True):
+    """An air-gapped signer's confirmation code, repeated for the owners who still have to type it."""
+
+    words: tuple[str, ...]
+
+    def describe(self) -> str:
+        return f"this device's confirmation code: {' '.join(self.words)}"
+
+
+class RoundTripDone(Event, frozen=True):
+    """An air-gapped signer completed one of the four round trips of a pairing."""
+
+    number: int
+
+    def describe(self) -> str:
+        return f"pairing step {self.number} of 4 is done"
+
+
+class PlanRejected(Event, frozen=True):
+    """The owner of an air-gapped signer rejected the plan."""
+
+    level: ClassVar[Level] = Level.REFUSAL
+
+    def describe(self) -> str:
+        return "pairing rejected, so no wallet is made; type no on the other devices too, then run `assent start` again"
+
+
+def event_of(notice: pairing.Notice) -> Event:
+    """Return the event for a notice of the pairing state machine."""
+    match notice:
+        case pairing.DevicesPresent(names, expected):
+            return DevicesJoined(names, expected)
+        case pairing.ApprovalsMissing(names):
+            return AwaitingApprovals(names)
+        case pairing.PlanNotStored(names):
+            return AwaitingStorage(names)
+        case pairing.ServerSilent():
+            return FirstDeviceSilent()
+        case pairing.RepeatedOpenings(count):
+            return RepeatedAttempts(count)
+        case _:
+            assert_never(notice)

@@ -1,0 +1,126 @@
+"""The workflow of `assent join`: set up this device and add it to the wallet that another device started."""
+
+from __future__ import annotations
+
+import dataclasses
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent._device.joining.device import Device
+from assent._device.joining.driver import Driver, begin_pairing, connect, look, notify
+from assent._device.joining.events import InvitedBy, NameInUse
+from assent._device.joining.finish import PairedWallet, finish_wallet
+from assent._device.joining.owner import Owner
+from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.progress import Progress, forget, keep, kept
+from assent._device.joining.treasurer import await_wallet
+from assent.events import Progress as Report
+from cluster.errors import UsageError
+from cluster.joining.invitation import Invitation
+from cluster.joining.pairing import Done, check_name, check_network
+from cluster.joining.participant import NameTaken
+from cluster.joining.plan import Read
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+from cluster.transport import check_endpoint
+from taproot import Network
+
+__all__ = ["JoinOptions", "join_wallet"]
+
+SUGGESTED_NAMES = ("phone", "offline", "laptop", "office", "spare")
+
+
+@dataclass(frozen=True, slots=True)
+class JoinOptions:
+    """The arguments of `assent join`. An empty `invitation` is taken from an interrupted run, or asked for."""
+
+    root: Path | None = None
+    network: str | None = None
+    invitation: str = field(default="", repr=False)
+    is_treasurer: bool = False
+    socks: str = ""
+    kdf_memory_mib: int | None = None
+
+
+def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWallet:
+    """Pair this device with the others and wait for the wallet. After an interruption, calling again resumes."""
+    if options.socks:
+        check_endpoint(f"tcp://{options.socks}")
+    datadir, invitation, taken_names = _find_pairing(options, owner, report)
+    role = "person" if options.is_treasurer else "node"
+    with setup_lock(datadir, "join"):
+        if options.is_treasurer and datadir.seed_file.exists() and read_config(datadir).role == "node":
+            raise UsageError(
+                "this device was set up as a node; omit --treasurer, or choose another --datadir",
+                code="wrong-role",
+            )
+        name = device_name(datadir, owner, _free_name(taken_names))
+        device, progress = open_device(datadir, owner, role, name, options.kdf_memory_mib)
+        if options.socks:
+            device.settle(lambda config: dataclasses.replace(config, socks=options.socks))
+        progress = back_up_seed(device, progress, owner)
+        if str(invitation) != progress.invitation and not progress.accepted:
+            progress = replace(progress, invitation=str(invitation))
+            if (
+                progress.agreed is None
+            ):  # else a wrong invitation would overwrite the one that the approval needs
+                keep(datadir, role, progress)
+        plan = _pair(device, progress, owner, report)
+        if device.role == "person":
+            wallet = await_wallet(device, plan, report)
+        else:
+            wallet = finish_wallet(device, plan, report, proposes=False)
+        forget(datadir, role)
+    return wallet
+
+
+def _find_pairing(
+    options: JoinOptions, owner: Owner, report: Report
+) -> tuple[DataDir, Invitation, tuple[str, ...]]:
+    """Return the data directory, the invitation and the names in use. A new device checks the invitation first."""
+    for network in [known.value for known in Network] if options.network is None else [options.network]:
+        datadir = DataDir.locate(options.root, network)
+        progress = kept(datadir, "node", Progress)
+        if progress is not None and datadir.seed_file.exists():
+            return (
+                datadir,
+                Invitation.read(options.invitation or progress.invitation or owner.invitation()),
+                (),
+            )
+    invitation = Invitation.read(options.invitation or owner.invitation())
+    state = look(invitation, options.socks)
+    check_network(state.network, options.network)
+    report(InvitedBy(state.names[0] if state.names else "", state.network))
+    return setup_datadir(options.root, state.network), invitation, state.names
+
+
+def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> Read:
+    """Run the pairing, tell the first device that it is complete here, and return the approved plan."""
+    invitation = Invitation.read(progress.invitation)
+    with connect(invitation, socks=read_config(device.datadir).socks) as connection:
+        done = _run_under_free_name(Driver(device, connection, owner, report), progress)
+        device.moved(invitation.endpoint, done.plan)
+        notify(connection, done)
+    return done.plan
+
+
+def _run_under_free_name(driver: Driver, progress: Progress) -> Done:
+    """Run the pairing, asking for another name if a device took this one while the seed phrase was written down."""
+    device = driver.device
+    if progress.agreed is None and device.part().name != device.name:
+        device.rename(device.name)  # an earlier rename was interrupted between its two files
+    while True:
+        pairing = begin_pairing(device, progress)
+        try:
+            return driver.run(pairing)
+        except NameTaken as error:
+            if not pairing.may_rename:
+                raise
+            driver.report(NameInUse(device.name))
+            device.rename(check_name(driver.owner.device_name(_free_name(error.names))))
+
+
+def _free_name(taken: tuple[str, ...]) -> str:
+    return next((name for name in SUGGESTED_NAMES if name not in taken), "")

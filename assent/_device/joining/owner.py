@@ -1,0 +1,110 @@
+"""The questions that pairing asks a device's owner, and the comparison of confirmation codes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Protocol
+
+from assent._device.joining.ready import ready_profiles
+from cluster.joining.approval_table import Row, approval_table
+from cluster.joining.invitation import Invitation
+from cluster.joining.pairing import Compare, Pairing
+from cluster.joining.summary import built_in_policies, custom_policies
+from cluster.keys.seed import Seed
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Count", "Invite", "Owner", "PlanReview", "compare_codes"]
+
+
+class Count(Enum):
+    """A number that the first device's owner chooses."""
+
+    DEVICES = auto()
+    SIGNING_DEVICES = auto()
+    THRESHOLD = auto()
+    TREASURERS = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Invite:
+    """Instructions for the other devices. `phone_link` is "" unless phones may join."""
+
+    invitation: Invitation = field(repr=False)
+    other_devices: int
+    has_treasurers: bool
+    air_gapped: tuple[str, ...]
+    phone_link: str = field(default="", repr=False)
+    is_gateway_local: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PlanReview:
+    """Everything that an owner must see before approving a plan."""
+
+    comparison: Compare
+    built_in: Mapping[str, str]
+    """The name of the policy of each node that has a built-in one."""
+    custom: Mapping[str, str]
+    """The policy text of each other node. It is untrusted."""
+    table: tuple[Row, ...]
+
+
+class Owner(Protocol):
+    """The person who sets up a device."""
+
+    def invitation(self) -> str:
+        """Ask for the invitation that the first device shows."""
+
+    def device_name(self, suggestion: str) -> str:
+        """Ask for this device's name. The caller validates it."""
+
+    def count(self, what: Count, default: int, least: int, most: int) -> int:
+        """Ask for a number from `least` to `most`."""
+
+    def new_passphrase(self) -> bytes:
+        """Ask for the passphrase of a new device."""
+
+    def unlock(self, datadir: DataDir) -> tuple[bytes, Seed]:
+        """Ask for an existing device's passphrase, and return it with the decrypted seed."""
+
+    def record_seed_phrase(self, name: str, words: Sequence[str]) -> None:
+        """Show the seed phrase, and return once the owner has proved that it is written down."""
+
+    def show_invite(self, invite: Invite) -> None:
+        """Show how the other devices join."""
+
+    def review_plan(self, review: PlanReview) -> bool:
+        """Show the plan and this device's codes. Return False if the owner rejects a custom policy."""
+
+    def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
+        """Ask for the code that the device `name` shows. Return None if the owner rejects the plan."""
+
+
+def compare_codes(pairing: Pairing, comparison: Compare, owner: Owner) -> None:
+    """Have the owner review the plan and type the other devices' codes, which approves or rejects it."""
+    if not owner.review_plan(_review(comparison)):
+        pairing.reject()
+    for name in comparison.asked:
+        is_retry = False
+        while not pairing.is_rejected:
+            typed = owner.confirmation_code(name, is_retry=is_retry)
+            if typed is None:
+                pairing.reject()
+            elif pairing.enter_code(name, typed):
+                break
+            is_retry = True
+
+
+def _review(comparison: Compare) -> PlanReview:
+    plan, texts = comparison.plan, ready_profiles()
+    built_in = built_in_policies(plan, texts)
+    # A custom policy's list names are untrusted text, so the table assumes the worst of it instead.
+    policies = {
+        node.name: profile if node.name in built_in else None
+        for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True)
+    }
+    return PlanReview(
+        comparison, built_in, custom_policies(plan, texts), approval_table(policies, plan.charter.t)
+    )

@@ -1,0 +1,124 @@
+"""The pairing server's process on the first device. Unauthenticated peers reach it, so it has no seed or passphrase."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from threading import Lock
+
+from msgspec.structs import replace
+
+from assent._device.joining.progress import Invited, keep, kept
+from assent._device.joining.ready import ready_profiles
+from assent._device.processes import is_ready
+from assent._device.program import program
+from cluster.errors import StateError
+from cluster.joining.invitation import Invitation
+from cluster.joining.pairing_server import PairingServer, Wanted
+from cluster.joining.plan import Plan
+from cluster.joining.planning import make_plan
+from cluster.process.config import BESIDE, read_config
+from cluster.process.hardening import conceal_process
+from cluster.process.party import public_file
+from cluster.process.sandbox import shut_out
+from cluster.roster.public_part import PublicPart, read_public_part
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_file
+from cluster.transport import listening_at
+from cluster.transport.pairing import PairingListener
+
+__all__ = ["serve_pairing", "server_process"]
+
+LINGER_S = 2.0
+"""How long the server keeps answering after an unfinished pairing, so that the other devices learn how it ended."""
+
+
+@contextmanager
+def server_process(datadir: DataDir) -> Iterator[Callable[[], None]]:
+    """Run the pairing server in a child process, which exits with this block or with this process.
+
+    Yields a function that raises StateError if the child has exited early.
+    """
+    command = [*program(), "wait-for-devices", "--datadir", str(datadir.root), "--network", datadir.network]
+    with subprocess.Popen([*command, "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        try:
+            if not is_ready(process):
+                raise StateError(
+                    "the pairing server did not start; see the error above", code="pairing-server-failed"
+                )
+            yield lambda: _check_running(process)
+        finally:
+            process.stdin.close()  # tells the child to exit
+
+
+def _check_running(process: subprocess.Popen[bytes]) -> None:
+    if process.poll() is not None:
+        raise StateError(
+            "the pairing server has exited; run `assent start` again", code="pairing-server-failed"
+        )
+
+
+def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Callable[[], bool]) -> None:
+    """Sandbox this process and serve the first device's pairing. `on_ready` is called once it listens."""
+    conceal_process()
+    shut_out(node.path)  # if the system supports it; the seed is encrypted in any case
+    datadir = node.beside("coordinator")
+    invited = kept(datadir, "coordinator", Invited)
+    if invited is None:
+        raise StateError(f"{datadir.path} has no invitation; run `assent start`", code="not-pairing")
+    invitation = Invitation.read(invited.invitation)
+    server, lock, stored = _restore_server(node, invited, invitation), Lock(), invited
+
+    def receive(message: bytes) -> bytes:
+        nonlocal stored
+        with lock:
+            reply = server.receive(message, time.time_ns() // 1_000_000)
+            if server.to_keep != stored.kept:
+                stored = replace(stored, kept=server.to_keep)
+                keep(datadir, "coordinator", stored)  # store before replying
+            return reply
+
+    bind = invited.bind or listening_at(invitation.endpoint)
+    with (
+        _phone_gateway(datadir, invitation, receive),
+        PairingListener(bind, invitation.line_key.secret, invitation.endpoint) as listener,
+    ):
+        on_ready()
+        while not should_stop():
+            listener.answer(receive, 200)
+        deadline = time.monotonic() + (0 if server.is_done else LINGER_S)
+        while time.monotonic() < deadline:
+            listener.answer(receive, 100)
+
+
+def _phone_gateway(
+    datadir: DataDir, invitation: Invitation, receive: Callable[[bytes], bytes]
+) -> AbstractContextManager[object]:
+    """Return a context that also serves the pairing over WebSocket, if the coordinator has a gateway."""
+    config = read_config(datadir).door
+    if config is None:
+        return nullcontext()
+    from assent._device.gateway import gateway_address
+    from cluster.gateway.pairing import PairingEndpoint
+
+    return gateway_address(config, datadir.network).open(
+        {"/table": PairingEndpoint(invitation.secret, receive)}
+    )
+
+
+def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> PairingServer:
+    own_parties = tuple(read_public_part(read_file(public_file(node.beside(role)))) for role in BESIDE)
+    wanted = Wanted(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
+    policies = ready_profiles()
+
+    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:
+        ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
+        return make_plan(invited.wish, parts, own_parties, commitments, policies, **ids)
+
+    if invited.kept is not None:
+        return PairingServer.again(invitation.meeting, wanted, make, invited.kept)
+    return PairingServer(invitation.meeting, wanted, make)

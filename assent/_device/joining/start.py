@@ -1,0 +1,232 @@
+"""The workflow of `assent start`: set up the first device of a wallet and invite the others."""
+
+from __future__ import annotations
+
+import os
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent._device.joining.device import Device, clear_half_made, name_beside
+from assent._device.joining.driver import Driver, begin_pairing, connect, local_endpoint
+from assent._device.joining.finish import PairedWallet, finish_wallet
+from assent._device.joining.owner import Count, Invite, Owner
+from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, forget, keep, kept
+from assent._device.joining.ready import ready_profiles
+from assent._device.joining.server import server_process
+from assent._device.phone_link import link_of
+from assent.events import Progress as Report
+from cluster.errors import UsageError
+from cluster.joining.invitation import SECRET_BYTES, Invitation
+from cluster.joining.messages import MAX_DEVICES
+from cluster.joining.pairing import MAX_NAME, check_network
+from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, Read
+from cluster.joining.planning import COMPANY, LEAST_TREASURERS, PairingSetup
+from cluster.process.config import BESIDE, read_config
+from cluster.process.gateway_config import GatewayConfig, host_of
+from cluster.roster.roster import NAME
+from cluster.state_store.config import is_loopback
+from cluster.storage.datadir import DataDir
+from cluster.transport import check_endpoint, is_onion
+from cluster.transport.own_address import own_address
+
+__all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "start_wallet"]
+
+DEFAULT_PORT = 7711
+DEFAULT_WALLET = "savings"
+INVITATION_LIFE_MS = 24 * 3600 * 1000
+
+_MAX_FIRST_NAME = MAX_NAME - len(name_beside("", "coordinator"))
+_NAME_RULE = f"use up to {MAX_NAME} characters of a-z, 0-9 and -, not starting with -"
+
+
+@dataclass(frozen=True, slots=True)
+class WalletOptions:
+    """The wallet to create. An empty or zero field is taken from an interrupted run, a default or the owner."""
+
+    set_up: str = ""
+    wallet: str = ""
+    devices: int = 0
+    threshold: int = 0
+    treasurers: int = 0
+    listen: str = ""
+    bind: str = ""
+    offline: tuple[str, ...] = ()
+
+    def check(self, network: str) -> None:
+        """Raise UsageError or ConfigError if the network or an option is invalid."""
+        check_network(network)
+        if self.wallet and not NAME.fullmatch(self.wallet):
+            raise UsageError(f"invalid --wallet name; {_NAME_RULE}", code="invalid-name")
+        if not all(map(NAME.fullmatch, self.offline)):
+            raise UsageError(f"invalid --offline name; {_NAME_RULE}", code="invalid-name")
+        if self.listen:
+            check_endpoint(f"tcp://{self.listen}")
+        if self.bind:
+            check_endpoint(self.bind, listen=True)
+        if self.treasurers and self.set_up != COMPANY:
+            raise UsageError(f"--treasurers requires --set-up {COMPANY}")
+
+
+def start_wallet(
+    root: Path | None,
+    network: str,
+    options: WalletOptions,
+    owner: Owner,
+    report: Report,
+    *,
+    gateway: GatewayConfig | None = None,
+    kdf_memory_mib: int | None = None,
+) -> PairedWallet:
+    """Set up this device, pair it with the others and create the wallet. `gateway` lets phones join.
+
+    After an interruption, calling again resumes. New options replace the old ones until an owner has approved.
+    """
+    options.check(network)
+    datadir = setup_datadir(root, network)
+    with setup_lock(datadir, "start"):
+        name = device_name(datadir, owner, "home", _MAX_FIRST_NAME)
+        coordinator = datadir.beside("coordinator")
+        invited = kept(coordinator, "coordinator", Invited)
+        if invited is None or (invited.kept is None and options != WalletOptions()):
+            invited = _new_invitation(options, invited, owner)
+        device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
+        invited, progress = _reconcile(invited, progress, device)
+        if not coordinator.path.exists():
+            coordinator.create()
+        keep(coordinator, "coordinator", invited)
+        progress = back_up_seed(device, progress, owner)
+        gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
+        _make_other_parties(device, invited, is_approved=progress.agreed is not None)
+        if gateway is not None:
+            device.let_phones_in(gateway)
+        plan = _pair(device, invited, progress, owner, report)
+        if is_onion(Invitation.read(invited.invitation).endpoint):
+            device.moved(local_endpoint(invited), plan, "client")  # reach the local coordinator without Tor
+        wallet = finish_wallet(device, plan, report, proposes=True)
+        forget(datadir, "node")
+        forget(coordinator, "coordinator")
+    return wallet
+
+
+def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owner) -> Invited:
+    """Return a new invitation for the options, filling gaps from the `earlier` invitation or from the owner."""
+    set_up = options.set_up or (earlier.set_up if earlier else ONE_OWNER)
+    nodes, threshold, treasurers = _counts(options, earlier, owner, is_company=set_up == COMPANY)
+    where = options.listen or (
+        Invitation.read(earlier.invitation).where
+        if earlier
+        else f"{own_address() or '127.0.0.1'}:{DEFAULT_PORT}"
+    )
+    return Invited(
+        version=PROGRESS_VERSION,
+        invitation=str(Invitation(where, os.urandom(SECRET_BYTES))),
+        bind=options.bind or (earlier.bind if earlier else ""),
+        set_up=set_up,
+        wallet=options.wallet or (earlier.wallet if earlier else DEFAULT_WALLET),
+        threshold=threshold,
+        nodes=nodes,
+        people=treasurers,
+        ends_at_ms=_now_ms() + INVITATION_LIFE_MS,
+        host=bytes(32),
+        offline=options.offline or (earlier.offline if earlier else ()),
+    )
+
+
+def _counts(
+    options: WalletOptions, earlier: Invited | None, owner: Owner, *, is_company: bool
+) -> tuple[int, int, int]:
+    """Return the number of nodes, the threshold and the number of treasurers."""
+    nodes = options.devices or (earlier.nodes if earlier else 0)
+    if not nodes and is_company:
+        nodes = owner.count(Count.SIGNING_DEVICES, 5, 2, MAX_DEVICES - LEAST_TREASURERS)
+    elif not nodes:
+        nodes = owner.count(Count.DEVICES, 3, 2, MAX_DEVICES)
+    threshold = options.threshold or (
+        owner.count(Count.THRESHOLD, nodes // 2 + 1, LEAST_THRESHOLD, nodes)
+        if earlier is None or earlier.threshold > nodes
+        else earlier.threshold
+    )
+    treasurers = 0
+    if is_company:
+        treasurers = (
+            options.treasurers
+            or (earlier.people if earlier else 0)
+            or owner.count(Count.TREASURERS, LEAST_TREASURERS, LEAST_TREASURERS, MAX_DEVICES - nodes)
+        )
+    if threshold > nodes:
+        raise UsageError(f"--threshold {threshold} is more than the {nodes} signing devices")
+    if nodes + treasurers > MAX_DEVICES:
+        raise UsageError(
+            f"{nodes} signing devices and {treasurers} treasurers exceed the limit of {MAX_DEVICES}"
+        )
+    return nodes, threshold, treasurers
+
+
+def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[Invited, Progress]:
+    """Keep an interrupted pairing only if both the server and this device stored it. Renew a spent invitation."""
+    if progress.agreed is None or invited.kept is None:
+        invited, progress = replace(invited, kept=None), replace(progress, agreed=None)
+        if not progress.invitation or invited.ends_at_ms <= _now_ms():
+            fresh = Invitation(Invitation.read(invited.invitation).where, os.urandom(SECRET_BYTES))
+            invited = replace(invited, invitation=str(fresh), ends_at_ms=_now_ms() + INVITATION_LIFE_MS)
+    return replace(invited, host=device.me.part.identity), replace(progress, invitation=invited.invitation)
+
+
+def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) -> None:
+    """Create this device's coordinator and client if they are missing.
+
+    Until the plan is approved no other device knows them, so a party whose address has changed is created again.
+    """
+    for role in BESIDE:
+        datadir = device.datadir_of(role)
+        listen, bind = (
+            (Invitation.read(invited.invitation).endpoint, invited.bind)
+            if role == "coordinator"
+            else ("", "")
+        )
+        if datadir.seed_file.exists():
+            device.check_own(role)
+            if is_approved or (device.part(role).endpoint, read_config(datadir).bind) == (listen, bind):
+                continue
+            datadir.seed_file.unlink()
+        clear_half_made(datadir)
+        device.make(role, listen=listen, bind=bind)
+
+
+def _pair(device: Device, invited: Invited, progress: Progress, owner: Owner, report: Report) -> Read:
+    """Run the pairing server and this device's part until every device has stored the plan, and return the plan."""
+    own_parties = tuple(map(device.part, BESIDE))
+    setup = PairingSetup(invited.wish, invited.nodes, invited.people, own_parties, ready_profiles())
+    pairing = begin_pairing(device, progress, setup)
+    if invited.all_know:
+        assert (
+            pairing.participant.read is not None
+        )  # `_reconcile` keeps the server's record only with an approval
+        return pairing.participant.read
+    invite = _invite(device.datadir, invited)
+    with (
+        server_process(device.datadir) as check_server,
+        connect(invite.invitation, local_endpoint(invited)) as connection,
+    ):
+        driver = Driver(device, connection, owner, report, lambda: owner.show_invite(invite), check_server)
+        return driver.run(pairing).plan
+
+
+def _invite(datadir: DataDir, invited: Invited) -> Invite:
+    invitation, gateway = Invitation.read(invited.invitation), read_config(datadir.beside("coordinator")).door
+    return Invite(
+        invitation,
+        other_devices=invited.nodes + invited.people - 1,
+        has_treasurers=invited.people > 0,
+        air_gapped=invited.offline,
+        phone_link="" if gateway is None else link_of(gateway, invitation),
+        is_gateway_local=gateway is not None and is_loopback(host_of(gateway.where)),
+    )
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

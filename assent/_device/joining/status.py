@@ -1,0 +1,68 @@
+"""The state of an unfinished set-up, for `assent status`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from assent._device.joining.progress import Invited, Progress, kept
+from cluster.errors import ClusterError
+from cluster.joining.invitation import Invitation
+from cluster.joining.messages import Heard
+from cluster.messages.codec import decode
+from cluster.process.config import read_config
+from cluster.roster.public_part import read_public_part
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Finishing", "Gathering", "Joining", "setup_status"]
+
+REPLY_S = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class Joining:
+    """This device has not finished `assent join`. Only the first device knows which devices are missing."""
+
+
+@dataclass(frozen=True, slots=True)
+class Gathering:
+    """On the first device, no owner has approved yet. `present` is empty if `assent start` is not running."""
+
+    present: tuple[str, ...]
+    missing: int
+    invitation: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Finishing:
+    """On the first device, an owner has approved, and the devices in `unfinished` have not stored the plan."""
+
+    unfinished: tuple[str, ...]
+    own_name: str
+
+
+def setup_status(datadir: DataDir) -> Joining | Gathering | Finishing | None:
+    """Return the state of an unfinished `assent start` or `assent join`, or None if there is none."""
+    if kept(datadir, "node", Progress) is None:
+        return None
+    coordinator = datadir.beside("coordinator")
+    invited = kept(coordinator, "coordinator", Invited) if coordinator.path.exists() else None
+    if invited is None:
+        return Joining()
+    if invited.kept is None:
+        present = _devices_present(invited)
+        return Gathering(present, invited.nodes + invited.people - max(1, len(present)), invited.invitation)
+    unfinished = tuple(
+        read_public_part(device.file).name for device in invited.kept.sitting if not device.kept
+    )
+    return Finishing(unfinished, read_config(datadir).name)
+
+
+def _devices_present(invited: Invited) -> tuple[str, ...]:
+    """Ask the local pairing server who has joined, because nothing is stored before the first approval."""
+    from assent._device.joining.driver import connect, local_endpoint
+
+    try:
+        with connect(Invitation.read(invited.invitation), local_endpoint(invited)) as connection:
+            return decode(connection.ask(b"", REPLY_S), Heard).names
+    except (ClusterError, ValueError):
+        return ()

@@ -1,0 +1,117 @@
+"""The prompts of `assent start`, `assent join` and `assent offline join`."""
+
+from __future__ import annotations
+
+import secrets
+import sys
+from collections.abc import Sequence
+
+import click
+
+from assent._device.joining.owner import Count, Invite, PlanReview
+from assent.cli.call import Call
+from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines
+from assent.cli.output import words_table
+from assent.cli.seed_phrase import CLEAR
+from assent.events import Level
+from cluster.errors import UsageError
+from cluster.keys.seed import Seed
+from cluster.storage.datadir import DataDir
+
+__all__ = ["TerminalOwner"]
+
+_COUNT_PROMPTS = {
+    Count.DEVICES: "How many devices, including this one",
+    Count.SIGNING_DEVICES: "How many devices hold a key share",
+    Count.THRESHOLD: "How many of them must agree to a payment",
+    Count.TREASURERS: "How many treasurers, each with their own device",
+}
+
+
+class TerminalOwner:
+    """The `Owner` of a device, at a terminal."""
+
+    def __init__(self, call: Call) -> None:
+        """Raise UsageError unless stdin and stderr are terminals."""
+        if not sys.stdin.isatty():
+            raise UsageError(
+                "this command is interactive and needs a terminal; for scripts, see `assent pages manual-setup`",
+                code="terminal-required",
+            )
+        if not sys.stderr.isatty():
+            raise UsageError(
+                "this command shows the seed phrase, which must not reach a file; do not redirect stderr (`2>`)",
+                code="terminal-required",
+            )
+        self._call = call
+        self._talk = call.output.talk
+
+    def invitation(self) -> str:
+        """Prompt for the invitation."""
+        return _prompt("The invitation that the first device shows")
+
+    def device_name(self, suggestion: str) -> str:
+        """Prompt for this device's name."""
+        return _prompt("What is this device called", suggestion)
+
+    def count(self, what: Count, default: int, least: int, most: int) -> int:
+        """Prompt for a number until it is within the range."""
+        number: int = click.prompt(
+            _COUNT_PROMPTS[what], default=default, type=click.IntRange(least, most), err=True
+        )
+        return number
+
+    def new_passphrase(self) -> bytes:
+        """Read a new passphrase, twice if it is typed."""
+        return self._call.passphrase.read("A passphrase for this device", confirm=True)
+
+    def unlock(self, datadir: DataDir) -> tuple[bytes, Seed]:
+        """Read the passphrase and decrypt the seed with it."""
+        return self._call.open_seed(datadir)
+
+    def record_seed_phrase(self, name: str, words: Sequence[str]) -> None:
+        """Show the seed phrase, clear the screen and ask for two random words, until they are right."""
+        while True:
+            self._talk(
+                f"\nWrite these 24 words on paper, in order. They are the seed phrase that restores\n`{name}`, and "
+                f"they cannot be shown again:\n\n{words_table(words)}\n"
+            )
+            click.pause("Press any key when you have written them down; that clears the screen...", err=True)
+            sys.stderr.write(CLEAR)
+            first, second = sorted(secrets.SystemRandom().sample(range(len(words)), 2))
+            typed = _prompt(f"From your paper, words {first + 1} and {second + 1}").lower().replace(",", " ")
+            if [word[:4] for word in typed.split()] == [words[first][:4], words[second][:4]]:
+                return
+            self._talk("Those words do not match. Here is the seed phrase again.", Level.WARNING)
+
+    def show_invite(self, invite: Invite) -> None:
+        """Print the instructions for joining."""
+        self._talk("\n".join(invite_lines(invite)))
+
+    def review_plan(self, review: PlanReview) -> bool:
+        """Ask about each custom policy, then print the summary and the codes."""
+        for name, text in review.custom.items():
+            self._talk(f"\n{name}'s policy is not a built-in one. Read all of it:\n", Level.WARNING)
+            self._talk("\n".join(custom_policy_lines(text)))
+            if not click.confirm(
+                f"\nIs this the policy that you agreed on for {name}?", default=False, err=True
+            ):
+                return False
+        self._talk("\n".join(["", *plan_lines(review, verbose=self._call.output.verbose), ""]))
+        self._talk("\n".join([*code_lines(review.comparison), ""]))
+        if review.comparison.assumes_one_owner:
+            devices = len(review.comparison.plan.seats)
+            self._talk(f"If any of the {devices} devices is not your own, type no.", Level.WARNING)
+        return True
+
+    def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
+        """Prompt for another device's code. The answer `no` gives None."""
+        if is_retry:
+            self._talk(f"That is not the code expected from {name}. Check its screen again.", Level.WARNING)
+        typed = _prompt(f"Confirmation code shown on {name} (or no)")
+        return None if typed.strip().lower() == "no" else typed
+
+
+def _prompt(question: str, default: str | None = None) -> str:
+    answer: str = click.prompt(question, default=default, err=True)
+    return answer

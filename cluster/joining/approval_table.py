@@ -1,0 +1,157 @@
+"""Combine the nodes' policies into one table for the wallet: up to how much, to whom, and who must approve.
+
+The first row that fits a payment applies. A row names the fewest approvals with which enough nodes could sign such a
+payment. Whatever the table cannot express (other conditions, delays, grants, deny rules) is assumed not to stop the
+payment, so the policies may be stricter than the table but are never looser.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from policy.profile.profile import Profile, Tier
+from policy.profile.values import Destinations
+from policy.profile.windows import Velocity
+
+__all__ = ["Approvers", "Row", "Scope", "approval_table"]
+
+Roles = tuple[tuple[str, int], ...]
+"""The number of approvers needed from each role."""
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """The payments up to `max_sats`, to `payees` (as a policy names them), within `budgets`. None means no limit."""
+
+    max_sats: int | None = None
+    payees: frozenset[str] | None = None
+    budgets: frozenset[Velocity] = frozenset()
+
+    def covers(self, other: Scope) -> bool:
+        """Return True if every payment in `other` is also in this scope."""
+        return (
+            (self.max_sats is None or (other.max_sats is not None and other.max_sats <= self.max_sats))
+            and (self.payees is None or (other.payees is not None and other.payees <= self.payees))
+            and self.budgets <= other.budgets
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Approvers:
+    """One sufficient set of approvals: the approvers in `roles`, and the owners of `owners` of the `nodes`."""
+
+    roles: Roles = ()
+    owners: int = 0
+    nodes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """A range of payments, and the alternative sets of approvals that get one signed. With none, it is refused."""
+
+    scope: Scope
+    alternatives: tuple[Approvers, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class _Demand:
+    """The approvals that one node needs before it signs."""
+
+    owner: bool = False
+    roles: Roles = ()
+
+
+def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tuple[Row, ...]:
+    """Return the rows for a wallet that needs `threshold` of these nodes. The last row fits every payment.
+
+    A node whose policy is None is assumed to sign everything. Budgets are then left out, because they bound the
+    wallet only if the nodes enforce their parts.
+    """
+    has_budgets = all(policy is not None for policy in policies.values())
+    tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
+    scopes = sorted({Scope(), *(_scope(tier, has_budgets) for tier in tiers)}, key=_narrowest_first)
+    rows: list[Row] = []
+    for index, scope in enumerate(scopes):
+        demands = {
+            name: _Demand() if policy is None else _demand(policy, scope, scopes[:index], has_budgets)
+            for name, policy in policies.items()
+        }
+        row = Row(scope, _alternatives(demands, threshold))
+        while rows and rows[-1].alternatives == row.alternatives and scope.covers(rows[-1].scope):
+            rows.pop()
+        rows.append(row)
+    return tuple(rows)
+
+
+def _tiers(policy: Profile) -> tuple[Tier, ...]:
+    return () if policy.receive_only.value else policy.tiers
+
+
+def _scope(tier: Tier, has_budgets: bool) -> Scope:
+    """Return the narrowest scope that contains every payment that fits the tier."""
+    values = {clause.key: clause.value for clause in tier.clauses}
+    amount, payees, budget = values.get("sent_up_to"), values.get("pays_only"), values.get("velocity")
+    return Scope(
+        amount if isinstance(amount, int) else None,
+        frozenset(payees.words) if isinstance(payees, Destinations) and not payees.anyone else None,
+        frozenset({budget} if has_budgets and isinstance(budget, Velocity) else ()),
+    )
+
+
+def _narrowest_first(scope: Scope) -> tuple[float, float, int, str]:
+    return (
+        math.inf if scope.max_sats is None else scope.max_sats,
+        math.inf if scope.payees is None else len(scope.payees),
+        -len(scope.budgets),
+        repr((sorted(scope.payees or ()), [budget.plain() for budget in scope.budgets])),
+    )
+
+
+def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets: bool) -> _Demand | None:
+    """Return the least that a node demands of a payment in `scope` and in no `earlier` one, or None if it refuses."""
+    shown = {"sent_up_to", "pays_only", "velocity"} if has_budgets else {"sent_up_to", "pays_only"}
+    demands = []
+    for tier in _tiers(policy):
+        tier_scope, ask = _scope(tier, has_budgets), tier.then.ask
+        if tier_scope in earlier:
+            continue
+        if not (tier.then.refuse or tier.then.freeze):
+            demands.append(_Demand() if ask is None else _Demand(ask.owner, ask.people.groups))
+        if (
+            tier_scope.covers(scope)
+            and not tier.unless
+            and all(clause.key in shown for clause in tier.clauses)
+        ):
+            break  # every such payment fits this tier, so none reaches a later one
+    if not demands:
+        return None
+    return _Demand(all(demand.owner for demand in demands), _common([demand.roles for demand in demands]))
+
+
+def _common(demands: Sequence[Roles]) -> Roles:
+    """Return the approvers that every one of the demands requires."""
+    counts = {role: min(dict(roles).get(role, 0) for roles in demands) for role, _ in demands[0]}
+    return tuple(sorted((role, count) for role, count in counts.items() if count))
+
+
+def _alternatives(demands: Mapping[str, _Demand | None], threshold: int) -> tuple[Approvers, ...]:
+    willing = {name: demand for name, demand in demands.items() if demand is not None}
+    without_roles = _approvers(
+        {name: demand for name, demand in willing.items() if not demand.roles}, threshold, ()
+    )
+    asked_roles = [demand.roles for demand in willing.values() if demand.roles]
+    with_roles = _approvers(willing, threshold, _common(asked_roles)) if asked_roles else None
+    if with_roles is None or (without_roles is not None and not without_roles.owners):
+        return () if without_roles is None else (without_roles,)
+    return (with_roles,) if without_roles is None else (with_roles, without_roles)
+
+
+def _approvers(demands: Mapping[str, _Demand], threshold: int, roles: Roles) -> Approvers | None:
+    """Return who must approve besides `roles` for `threshold` of these nodes to sign, or None if they are too few."""
+    if len(demands) < threshold:
+        return None
+    asking = tuple(name for name, demand in demands.items() if demand.owner)
+    owners = threshold - (len(demands) - len(asking))
+    return Approvers(roles, owners, asking) if owners > 0 else Approvers(roles)

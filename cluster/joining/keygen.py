@@ -1,0 +1,158 @@
+"""The state machine for a node's part after a pairing: approve the wallet, confirm its backup, wait for the others.
+
+A node acknowledges a wallet only after reading the backup back from its own storage. So once this machine is done,
+every device has signed that it holds a copy, and an address can be shown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+from cluster.errors import Misbehaviour, Refused, StateError, Waiting
+from cluster.joining.plan import Read
+from cluster.joining.retries import MOST_TRIES, tries
+from cluster.messages.states import Stage
+from cluster.wallets.wallet import Wallet
+from taproot import RECEIVE, WalletPath
+
+__all__ = [
+    "DECLINED",
+    "Approve",
+    "Awaited",
+    "ConfirmBackup",
+    "Finish",
+    "Keygen",
+    "NodeView",
+    "Wait",
+    "attempts_exhausted",
+    "first_address",
+    "wallet_declined",
+]
+
+PATIENCE_MS = 600_000
+"""How long the machine waits in one phase before it raises Waiting."""
+
+DECLINED = "keygen-declined"
+"""The failure code of a key generation that an owner rejected."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeView:
+    """A node's state of each attempt, keyed by charter digest. A driver may omit what it cannot see."""
+
+    proposed: frozenset[bytes]
+    """The unexpired proposals that wait for the owner's approval."""
+    stages: Mapping[bytes, Stage]
+    failure_codes: Mapping[bytes, str] = field(default_factory=dict)
+
+
+class Awaited(Enum):
+    """What a node is waiting for."""
+
+    PROPOSAL = "the first device to propose the wallet"
+    KEY = "the other devices to generate the key"
+    BACKUPS = "the other devices to confirm their backups"
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """Sleep briefly and step again. `is_new` is True on the first wait for `awaited`."""
+
+    awaited: Awaited
+    is_new: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Approve:
+    """Approve the proposed wallet with this charter digest, as the node's owner."""
+
+    subject: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmBackup:
+    """Store the wallet's backup, read it back, pass it to `check_backup`, and confirm it to the node."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finish:
+    """Store and check the backup again, now that it has every acknowledgement, and show the first address."""
+
+
+class Keygen:
+    """Follows the key generation of the wallet that the owner approved in a pairing, through all its retries."""
+
+    def __init__(self, plan: Read) -> None:
+        self.wallet_name = plan.charter.name
+        self.attempts = tries(plan.charter, plan.roster)
+        self._has_approved = False
+        self._awaited: Awaited | None = None
+        self._deadline_ms = 0
+
+    def step(self, view: NodeView, now_ms: int) -> Wait | Approve | ConfirmBackup | Finish:
+        """Return the next action, given the node's state and the monotonic time.
+
+        Raises:
+            Refused: an owner rejected the wallet.
+            StateError: every attempt has failed.
+            Waiting: nothing has changed for `PATIENCE_MS`.
+        """
+        stages = [view.stages[subject] for subject in self.attempts if subject in view.stages]
+        if Stage.COMPLETE in stages:
+            return Finish()
+        if Stage.MADE in stages:
+            return ConfirmBackup()
+        if Stage.COPIED in stages:
+            return self._wait(Awaited.BACKUPS, now_ms)
+        if Stage.DECLINED in stages or DECLINED in map(view.failure_codes.get, self.attempts):
+            raise wallet_declined(self.wallet_name)
+        if stages.count(Stage.FAILED) == len(self.attempts):
+            raise attempts_exhausted()
+        for subject in self.attempts:
+            if subject in view.proposed:
+                self._has_approved, self._awaited = True, None
+                return Approve(subject)
+        return self._wait(Awaited.KEY if self._has_approved else Awaited.PROPOSAL, now_ms)
+
+    def check_backup(self, wallet: Wallet) -> Wallet:
+        """Return the wallet read from a backup. Raise Misbehaviour if it is not the approved wallet or a retry."""
+        if wallet.charter not in self.attempts.values():
+            raise Misbehaviour(
+                f"the wallet {self.wallet_name} on this node is not the one that you approved; do not send funds to it",
+                code="wallet-not-approved",
+            )
+        return wallet
+
+    def _wait(self, awaited: Awaited, now_ms: int) -> Wait:
+        is_new = awaited is not self._awaited
+        if is_new:
+            self._awaited, self._deadline_ms = awaited, now_ms + PATIENCE_MS
+        elif now_ms > self._deadline_ms:
+            raise Waiting(
+                f"timed out waiting for {awaited.value}; run `assent start` again on the first device, and "
+                "`assent join` on the others (on a phone, reopen the page)",
+                code="keygen-timeout",
+            )
+        return Wait(awaited, is_new)
+
+
+def first_address(wallet: Wallet) -> str:
+    """Return a wallet's first receive address."""
+    return wallet.public.address(WalletPath(RECEIVE, 0))
+
+
+def wallet_declined(name: str) -> Refused:
+    """Return the error for a paired wallet that an owner rejected during key generation."""
+    return Refused(
+        f"an owner rejected the wallet {name}; propose another with `assent keygen`", code="keygen-declined"
+    )
+
+
+def attempts_exhausted() -> StateError:
+    """Return the error for a paired wallet whose key generation failed in every attempt."""
+    return StateError(
+        f"key generation failed {MOST_TRIES} times; propose another wallet with `assent keygen`",
+        code="keygen-attempts-exhausted",
+    )
