@@ -82,7 +82,7 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
         book = book_of(party)
         if not name and len(book.wallets) > 1:
             raise UsageError(
-                f"there are several wallets ({', '.join(book.wallets)}); choose one with --wallet",
+                f"there are several wallets ({', '.join(book.wallets)})",
                 code="ambiguous-wallet",
             )
         entry = wallet_of(book, name)

@@ -36,9 +36,7 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
     if len(matches) != 1:
         names = ", ".join(summary.name for summary in listed) or "none"
         if matches:
-            raise ConfigError(
-                f"there are several wallets ({names}); choose one with --wallet", code="ambiguous-wallet"
-            )
+            raise ConfigError(f"there are several wallets ({names})", code="ambiguous-wallet")
         if name:
             raise ConfigError(f"no wallet {name} here; wallets: {names}", code="unknown-wallet")
         raise ConfigError("no wallet here yet; create one with `assent keygen` on a client", code="no-wallet")

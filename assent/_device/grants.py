@@ -35,7 +35,7 @@ def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
         return wallets[name]
     if name or len(wallets) != 1:
         raise ConfigError(
-            f"--wallet must name one of this node's wallets: {', '.join(sorted(wallets)) or 'none'}",
+            f"the grant must name one of this node's wallets: {', '.join(sorted(wallets)) or 'none'}",
             code="unknown-wallet" if name or not wallets else "ambiguous-wallet",
         )
     return next(iter(wallets.values()))

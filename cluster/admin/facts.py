@@ -101,9 +101,7 @@ def no_wallet(name: str) -> StateError:
 
 def several_wallets(names: Iterable[str]) -> UsageError:
     """Return the error for a command that names no wallet although several exist."""
-    return UsageError(
-        f"several wallets exist; choose one with --wallet: {', '.join(names)}", code="ambiguous-wallet"
-    )
+    return UsageError(f"there are several wallets ({', '.join(names)})", code="ambiguous-wallet")
 
 
 def no_policy() -> StateError:
