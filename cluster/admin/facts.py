@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from typing import Protocol, TypeVar
 
 from cluster.admin.replies import AddressesSaid, Complaint, GrantLeftHere, GrantShown
-from cluster.admin.request_fields import text_of
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
@@ -24,7 +23,6 @@ __all__ = [
     "no_policy",
     "no_wallet",
     "several_wallets",
-    "text_of",
 ]
 
 

@@ -8,9 +8,10 @@ from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 
-from cluster.admin.facts import called, text_of
+from cluster.admin.facts import called
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
+from cluster.admin.request_fields import text_of
 from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
 from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed

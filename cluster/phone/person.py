@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec import to_builtins
 
 from cluster.admin.app_views import invoices_of, payments_of
-from cluster.admin.facts import text_of
+from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person
 from cluster.devices.person_book import PersonBook
