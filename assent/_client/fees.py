@@ -71,30 +71,30 @@ def choose_rate(wallet: SyncedWallet, fee: Fee) -> int:
         ChainError: the backend would drop a transaction at that rate.
         UsageError: the estimate is so high that the user must set the rate explicitly.
     """
-    floor_kvb = wallet.least_rate_kvb()
+    minimum_kvb = wallet.least_rate_kvb()
     if fee.rate_kvb is not None:
-        if fee.rate_kvb < floor_kvb:
-            raise _below_relay_minimum(wallet, floor_kvb)
+        if fee.rate_kvb < minimum_kvb:
+            raise _below_relay_minimum(wallet, minimum_kvb)
         return fee.rate_kvb
     percent = next((share for blocks, share in _PERCENT_BY_TARGET if fee.within <= blocks), _SLOW_PERCENT)
     recent_kvb = round(wallet.rate() * 1000)
     estimate_kvb = max(_MIN_RATE_KVB, recent_kvb * percent // 100)
     # A backend can claim any minimum, so only the user may accept one above what recent blocks paid.
-    if floor_kvb > max(estimate_kvb, recent_kvb):
-        raise _below_relay_minimum(wallet, floor_kvb)
-    rate_kvb = max(estimate_kvb, floor_kvb)
+    if minimum_kvb > max(estimate_kvb, recent_kvb):
+        raise _below_relay_minimum(wallet, minimum_kvb)
+    rate_kvb = max(estimate_kvb, minimum_kvb)
     if rate_kvb > HIGH_RATE:
         raise UsageError(
             f"the estimated fee rate of {rate(rate_kvb)} is above {rate(HIGH_RATE)}; wait, or set the rate yourself",
             code="fee-estimate-too-high",
         )
-    wallet.progress(FeeRateChosen(rate_kvb, is_minimum=floor_kvb > estimate_kvb))
+    wallet.progress(FeeRateChosen(rate_kvb, is_minimum=minimum_kvb > estimate_kvb))
     return rate_kvb
 
 
-def _below_relay_minimum(wallet: SyncedWallet, floor_kvb: int) -> ChainError:
+def _below_relay_minimum(wallet: SyncedWallet, minimum_kvb: int) -> ChainError:
     return ChainError(
-        f"{wallet.online().where} would drop a transaction below {rate(floor_kvb)}, so nothing was signed; "
-        f"choose another backend with `assent chain use`, or pay {rate(floor_kvb)} or more",
+        f"{wallet.online().where} would drop a transaction below {rate(minimum_kvb)}, so nothing was signed; "
+        f"choose another backend with `assent chain use`, or pay {rate(minimum_kvb)} or more",
         code="fee-below-relay-minimum",
     )

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from assent._client.coordinator import require_coordinator
 from assent._client.drill import NodeOutcome, run_drill
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
@@ -51,7 +52,7 @@ def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None
       assent drill --backup /media/usb/vault.json
     """
     timeout_s, output = duration_s(timeout, "--timeout"), call.output
-    with as_client(call) as client:
+    with as_client(call, before_unlock=require_coordinator) as client:
         result = run_drill(client, wallet, backup, timeout_s)
     for node in result.nodes:
         output.talk(f"  {node.node}: {_describe(node)}", Level.APPROVAL if node.signs else Level.WARNING)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import click
 
+from assent._client.coordinator import require_coordinator
 from assent._client.session import ClientSession
 from assent._client.wallet_import import ImportedWallet, import_wallets, signers_title
 from assent.cli.call import Call
@@ -21,7 +22,7 @@ __all__ = ["take_wallets"]
 
 def take_wallets(call: Call, name: str, *, sure: bool) -> None:
     """Show the wallets that this client lacks, and import them once the user confirms. `sure` skips the prompt."""
-    with as_client(call) as client:
+    with as_client(call, before_unlock=require_coordinator) as client:
 
         def confirm(wallets: Sequence[Wallet]) -> bool:
             for wallet in wallets:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -72,13 +73,26 @@ def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet)
     chain = devices.begin("home", "regtest", "--port", str(free_port()))
     chain.see("In another terminal")
     assert devices.run("home", "balance").stdout == "5_000_000_000sat\n"
-    at = devices.people["home"].gives("pay", FRIEND, "0.001btc")
+    at = devices.people["home"].gives("pay", FRIEND, "0.001", "BTC")
     at.answer("Passphrase: ", "the passphrase of home")
     at.see("broadcast: |confirmed")
     chain.see(r"block 10\d: ")
     assert at.end() == 0, at.screen
+    assert f"pay 0.001 BTC (100,000 sat) to {FRIEND}" in at.screen
+    assert re.search(r"approved by [a-z, ]*home", at.screen)
+    assert "confirmation code" not in at.screen
     chain.type("", end="\x03")
     assert chain.end() == 130
+
+
+def test_with_nothing_running_a_payment_says_so_before_the_passphrase(synced_wallet: SyncedWallet) -> None:
+    devices = synced_wallet.devices
+    devices.run("home", "stop")
+    for command in (("pay", FRIEND, "7,000", "sat"), ("drill",), ("swap", "take")):
+        done = devices.run("home", *command, "--json")  # without a terminal, a prompt would be exit code 2
+        error = json.loads(done.stdout)["error"]
+        assert (done.returncode, error["code"]) == (7, "coordinator-not-running")
+        assert "`assent run`" in error["text"]
 
 
 def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> None:

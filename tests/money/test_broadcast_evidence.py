@@ -55,7 +55,7 @@ def test_a_payment_that_was_dropped_is_not_and_a_bump_delivers_it(cluster, core)
     """The node's mempool asks for more than its `feefilter` said, as when it has just filled up."""
     dropped = run(cluster, *PAY, "--fee", "2sat/vB", code=9)
     assert core.node("getrawmempool") == []
-    assert "broadcast" not in str(dropped)
+    assert "broadcast: " not in str(dropped)
     assert "may not have reached the network" in dropped.talk
     bumped = run(cluster, "bump", "--fee", "8sat/vB", "--wait", "1s")
     assert core.node("getrawmempool") == [bumped.facts["txid"]]
@@ -68,7 +68,7 @@ def test_a_payment_that_was_dropped_is_not_and_a_bump_delivers_it(cluster, core)
 def test_the_fee_filter_is_honoured(cluster, core):
     core.fee_filter_kvb = 5_000
     assert "nothing was signed" in run(cluster, *PAY, "--fee", "2sat/vB", code=9).talk
-    paid = run(cluster, *PAY, "--within", "144")
+    paid = run(cluster, *PAY, "--within", "144", "--verbose")
     assert "fee rate 5sat/vB" in paid.talk
     assert core.node("getrawmempool") == [paid.facts["txid"]]
 
@@ -77,7 +77,7 @@ def test_a_node_that_takes_no_transactions_is_named(cluster, core):
     core.blocks_only = True
     refused = run(cluster, *PAY, "--fee", "6sat/vB", code=9)
     assert f"{core.where} takes no transactions" in refused.talk
-    assert "broadcast" not in str(refused)
+    assert "broadcast: " not in str(refused)
     core.blocks_only = False
     paid = run(cluster, *PAY)
     assert core.node("getrawmempool") == [paid.facts["txid"]]

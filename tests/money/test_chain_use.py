@@ -127,7 +127,7 @@ def test_the_node_of_a_device_has_a_backend_of_its_own(tmp_path, assent):
         (["ssl://host:1", "--certificate", "ab"], "64 hex digits"),
         (["host:1", "--certificate", "ab" * 32], "ssl://"),
         (["host:1", "--cookie-file", "c"], "http://"),
-        (["default", "host:1"], "alone"),
+        (["default", "host:1"], "cannot be combined"),
         (["host:1", "--socks", "tor"], "127.0.0.1:9050"),
         (["host:1", "--node"], "client's"),
     ],

@@ -89,7 +89,7 @@ def test_coins_come_back_from_a_provider_that_fails(pocket, provider):
     lockup = mined(pocket, 18)
     [one] = pocket("swap", "list")["swaps"]
     pocket("swap", "refund", one["id"], fails=5)
-    assert f"from block {one['refund_height']} on" in pocket.said
+    assert f"from block {one['refund_height']}," in pocket.said
     pocket.node.confirm()
     pocket("pay", text, fails=7)
     again = pocket("swap", "refund", one["id"])

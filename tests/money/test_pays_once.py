@@ -59,7 +59,9 @@ def test_a_payment_that_the_node_has_lost_is_not_said_to_wait_for_a_block(pocket
 
 def test_a_fee_filter_far_above_the_blocks_is_not_paid_unasked(pocket: Pocket) -> None:
     pocket.node.paid, pocket.node.least_rate_kvb = 10.0, lambda: 400_000
-    assert "--fee 400sat/vB" in str(pocket("pay", MINER, "30_000sat", fails=9))
+    error = pocket("pay", MINER, "30_000sat", fails=9)["error"]
+    assert error["code"] == "fee-below-relay-minimum"
+    assert "400sat/vB or more; --fee" in error["text"]
     assert pocket.asked == 0
 
 
@@ -143,7 +145,7 @@ def test_a_cancel_that_was_signed_and_not_sent_goes_on(
 ) -> None:
     pocket(*PAY)
     send, pocket.node.send = pocket.node.send, _cut
-    assert "the same command" in str(pocket("cancel", "--fee", "12sat/vB", fails=9))
+    assert "not-broadcast" in str(pocket("cancel", "--fee", "12sat/vB", fails=9))
     pocket.node.send = send
     pocket("cancel", "--fee", "12sat/vB")
     assert paid(pocket) == []
@@ -216,7 +218,7 @@ def test_coins_are_promised_for_a_day(pocket: Pocket, monkeypatch: pytest.Monkey
     pocket.fault = PeerError("the coordinator cannot be reached")
     pocket("pay", "--all", MINER, "--fee", "2sat/vB", fails=7)
     pocket.fault = None
-    assert "missing" in str(pocket(*PAY, fails=9))
+    assert "insufficient-funds" in str(pocket(*PAY, fails=9))
     clock = time.time
     monkeypatch.setattr("cluster.walletdb.payments.time.time", lambda: clock() + 25 * 3600)
     pocket(*PAY)
@@ -234,7 +236,7 @@ def test_nothing_hangs_on_what_was_not_sent(pocket: Pocket) -> None:
     send, pocket.node.send = pocket.node.send, _cut
     pocket("pay", "--all", pocket.wallet.public.address(WalletPath(0, 9)), "--fee", "2sat/vB", fails=9)
     pocket.node.send = send
-    assert "missing" in str(pocket(*PAY, fails=9))
+    assert "insufficient-funds" in str(pocket(*PAY, fails=9))
 
 
 def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
@@ -245,8 +247,8 @@ def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
 
 def test_a_fee_that_eats_the_payment_is_no_bug(pocket: Pocket) -> None:
     pocket(*PAY)
-    assert "missing" in str(pocket("cancel", "--fee", "4000sat/vB", fails=9))
-    assert "missing" in str(pocket("bump", "--fee", "4000sat/vB", fails=9))
+    assert "insufficient-funds" in str(pocket("cancel", "--fee", "4000sat/vB", fails=9))
+    assert "insufficient-funds" in str(pocket("bump", "--fee", "4000sat/vB", fails=9))
 
 
 def test_a_wallet_file_that_was_lost(pocket: Pocket) -> None:

@@ -267,7 +267,7 @@ def test_what_needs_something_first_says_what(home: Path, capsys: pytest.Capture
         (["refuse", "0123456789", "--datadir", "one"], 3, "`assent node run`"),
         (["pending", "--datadir", "laptop"], 3, "a client's data directory"),
         (["address", "--datadir", "laptop"], 3, "no finished wallet"),
-        (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "no wallet w here"),
+        (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "no wallet w on this client"),
         (["backup", "show", "--datadir", "laptop"], 3, "no finished wallet"),
         (["policy", "show", "--datadir", "one"], 3, "`assent policy set FILE`"),
     ]

@@ -5,13 +5,16 @@ from __future__ import annotations
 import pytest
 from worlds.world import World
 
+from assent._client.signing_events import NodesAwaited
 from assent._client.verdicts import Verdicts, outcome_error, report_news
 from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
+from assent.events import Level
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
 from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.peers.heads import UNPROVEN
+from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_NUMBER
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -128,6 +131,25 @@ def test_an_owner_who_must_type_the_number_is_told_which(
     said, request_id = capsys.readouterr().err, asked.subject.request_id
     assert said.count(f"assent approve {request_id.hex()[:16]} --number {request_number(request_id)}") == 1
     assert said.count("assent quarantine end") == 1
+
+
+def test_a_wait_names_who_must_run_which_command(world: World, asked: SigningView) -> None:
+    view, verdicts = SigningView(asked.asked, "asking"), Verdicts(world.roster)
+    keys = [world.seats[name].identity.public for name in world.node_names]
+    view.nodes = {keys[0]: node(YES), keys[2]: node(None, "unreachable")}
+    assert {event.level for event in verdicts.events(view)} == {Level.DETAIL}
+    view.nodes[keys[1]] = node(ASK)
+    request_id = asked.subject.request_id
+    advice = f"node1's owner: run `assent approve {request_id.hex()[:16]}` on node1"
+    shown = "\n".join(event.describe() for event in verdicts.events(view) if event.level is not Level.DETAIL)
+    assert f"waiting for {advice}" in shown
+    assert request_words(request_id) in shown
+    assert advice in str(outcome_error(view, verdicts, "relay", heard=True))
+    assert verdicts.events(view) == verdicts.missing_nodes(view) == []
+    view.nodes[keys[1]] = node(NO)
+    assert [event.level for event in verdicts.events(view)] == [Level.REFUSAL]
+    assert verdicts.missing_nodes(view) == [NodesAwaited(("node2",))]
+    assert verdicts.missing_nodes(view) == []
 
 
 def test_a_yes_that_is_not_enough_says_what_is_missing() -> None:

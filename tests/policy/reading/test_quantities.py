@@ -103,5 +103,5 @@ def test_a_command_reads_the_same() -> None:
     }.items():
         assert duration_s(text, "--for") == seconds
     for text in ("10", "0h", "0.5s", "1,5h", "h"):
-        with pytest.raises(UsageError, match="--for: write a time"):
+        with pytest.raises(UsageError, match="--for: invalid duration"):
             duration_s(text, "--for")
