@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -19,6 +20,9 @@ from cluster.requests.subject import Signed, Subject
 from taproot import SignedTransaction
 
 __all__ = ["SigningResult", "ask", "obtain_signature"]
+
+_QUIET_S = 5.0
+"""For this long, a node that asks its owner is not reported if the other nodes may sign without it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,13 +99,13 @@ def ask(
 
     This is the network half of `obtain_signature`, which documents the arguments and errors.
     """
-    verdicts = Verdicts(client.party.need_roster())
+    verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
     with client.line() as connection:
         view = _submit(client, connection, subject, earlier, life_s)
 
         def is_done() -> bool:
-            report_news(client.progress, verdicts, view)
-            for event in () if offline else verdicts.missing_nodes(view):
+            events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
+            for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
                 client.progress(event)
             if view.state == Told.REJECTED and view.codes == ("request-unknown",):
                 view.state = Told.UNSENT  # the coordinator lost the request, so resend the same message
@@ -121,6 +125,7 @@ def ask(
     if view.final is not None or view.parts:
         client.progress(RequestSigned(_approvers(client, view, verdicts)))
         return view, verdicts
+    report_news(client.progress, verdicts, view)
     if offline and view.open and _needs_a_round_trip(view):
         raise _round_trip_error(view, verdicts)
     raise outcome_error(view, verdicts, silence, heard=heard)

@@ -48,6 +48,8 @@ _DECISIONS = {
     Decision.REFUSE: "refuses",
 }
 
+_HOLDING = (Decision.ASK, Decision.WAIT)
+
 _GAP_COMMANDS = {
     "foreign-input": "assent address --used N",
     "input-beyond-gap": "assent address --used N",
@@ -106,10 +108,16 @@ class Verdicts:
         """Update from `view`, and return a line for each node whose status changed since the last update."""
         return [f"{name}: {_status(node)}" for name, node in self._update(view)]
 
-    def events(self, view: SigningView) -> list[Event]:
-        """Update from `view`, and return an event for everything that changed since the last update."""
-        request_id, changed = view.subject.request_id, self._update(view)
+    def events(self, view: SigningView, *, defer_waits: bool = False) -> list[Event]:
+        """Update from `view`, and return an event for everything that changed since the last update.
+
+        With `defer_waits`, nodes that ask or wait are not reported yet while the others may be enough to sign.
+        """
+        deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
+        request_id, changed = view.subject.request_id, self._update(view, deferred)
         events = [self._node_event(name, node, request_id) for name, node in changed]
+        if deferred:
+            return events
         codes = {
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
@@ -183,10 +191,12 @@ class Verdicts:
         """Return `summary` as JSON objects."""
         return [to_builtins(verdict) for verdict in self.summary()]
 
-    def _update(self, view: _HasNodes) -> list[tuple[str, NodeView]]:
+    def _update(self, view: _HasNodes, deferred: Collection[Decision] = ()) -> list[tuple[str, NodeView]]:
         self._nodes = view.nodes
         changed = []
         for key, node in view.nodes.items():
+            if node.verdict is not None and node.verdict.decision in deferred and node.reach != "misbehaved":
+                continue
             status = _status(node)
             if status and self._statuses.get(key) != status:
                 self._statuses[key] = status
@@ -312,6 +322,16 @@ def _policy_advice(view: SigningView) -> str:
         return explain
     payee = payees[0] if len(payees) == 1 else "ADDRESS"
     return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO`"
+
+
+def _may_sign_at_once(view: SigningView) -> bool:
+    """Return True if the nodes that approve or have yet to answer are enough for a signature."""
+    ruled_out = sum(
+        node.reach in {"unreachable", "version-mismatch", "misbehaved"}
+        or (node.verdict is not None and node.verdict.decision is not Decision.APPROVE)
+        for node in view.nodes.values()
+    )
+    return len(view.subject.wallet.charter.members) - ruled_out >= view.subject.route.approvals
 
 
 def _status(node: NodeView) -> str:

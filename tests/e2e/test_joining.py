@@ -80,7 +80,6 @@ def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet)
     assert at.end() == 0, at.screen
     assert f"pay 0.001 BTC (100,000 sat) to {FRIEND}" in at.screen
     assert re.search(r"approved by [a-z, ]*home", at.screen)
-    assert "confirmation code" not in at.screen
     chain.type("", end="\x03")
     assert chain.end() == 130
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.world import World
 
-from assent._client.signing_events import NodesAwaited
+from assent._client.signing_events import ApprovalAwaited, NodesAwaited
 from assent._client.verdicts import Verdicts, outcome_error, report_news
 from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
@@ -131,6 +131,17 @@ def test_an_owner_who_must_type_the_number_is_told_which(
     said, request_id = capsys.readouterr().err, asked.subject.request_id
     assert said.count(f"assent approve {request_id.hex()[:16]} --number {request_number(request_id)}") == 1
     assert said.count("assent quarantine end") == 1
+
+
+def test_an_owner_is_not_called_for_while_the_other_nodes_may_be_enough(
+    world: World, asked: SigningView
+) -> None:
+    view, verdicts = SigningView(asked.asked, "asking"), Verdicts(world.roster)
+    keys = [world.seats[name].identity.public for name in world.node_names]
+    view.nodes = {keys[0]: node(YES), keys[1]: node(ASK)}
+    assert {event.level for event in verdicts.events(view, defer_waits=True)} == {Level.DETAIL}
+    view.nodes[keys[2]] = node(None, "unreachable")
+    assert ApprovalAwaited in map(type, verdicts.events(view, defer_waits=True))
 
 
 def test_a_wait_names_who_must_run_which_command(world: World, asked: SigningView) -> None:
