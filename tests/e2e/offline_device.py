@@ -1,4 +1,4 @@
-"""A device that joins and signs by bundles, typed by its owner at a terminal."""
+"""An air-gapped signer that joins and signs by bundles, driven through a terminal."""
 
 import json
 from functools import partial
@@ -8,7 +8,7 @@ from e2e.terminals import PROGRAM, Terminal
 
 
 class Safe:
-    """The offline device, started by the words `program`, and the stick that goes to and fro."""
+    """The air-gapped signer, started with the command `program`, and the bundle files that it exchanges."""
 
     def __init__(self, devices, program=PROGRAM, *, is_warm=False):
         self.devices, self.owner = devices, devices.people["offline"]
@@ -30,7 +30,7 @@ class Safe:
         return json.loads(done.stdout)
 
     def hand_in(self, at="home"):
-        """Exit code 5 says that another device is awaited, and that the same answer may be given again."""
+        """Import the answer, retrying while exit code 5 reports that another device is awaited."""
         for _ in range(10):
             done = self.devices.run(at, "offline", "import", self.back, "--out", self.there, "--json")
             if done.returncode != 5:

@@ -1,4 +1,4 @@
-"""The smallest command that carries: it takes a bundle, may ask a question, and gives the bundle on."""
+"""A minimal command for testing bundle transfer: it reads a bundle, optionally prompts, and outputs the bundle."""
 
 import random
 import signal

@@ -1,4 +1,6 @@
-"""More addresses than wallets look ahead: the command says what leads on, and everybody who is told follows."""
+"""Addresses beyond the gap limit: the error names the command that helps, and clients, nodes and coordinators
+follow it.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +66,7 @@ def test_a_client_goes_on_after_a_thousand_addresses(
     code, _, said = address(capsys, "--used", "21001", *AT_CLIENT)
     assert (code, "at most 20_000 are added" in said) == (2, True)
     assert address(capsys, "--used", "5", *AT_CLIENT)[1]["looked_for"] == [2000, 1000]  # it never goes back
-    # As after a recovery: what others know to be used is not handed out again.
+    # As after a recovery: addresses that were used elsewhere are not handed out again.
     assert address(capsys, "--used", "7000", "--used-change", "40", *AT_CLIENT)[1]["looked_for"] == [
         8000,
         1040,

@@ -1,4 +1,4 @@
-"""`assent evidence` from a node's database to a stranger's verdict, after a coordinator lied to that node."""
+"""`assent evidence`, from a node's database to verification by a third party, after a coordinator lied to the node."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ Found = Mapping[str, object]
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
-    """A node in a real data directory, and a request that it approved."""
+    """Create a node with a real data directory, and a request that it approved."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     return Home.make(tmp_path, FRIENDS)
 
 
 def lied_to(home: Home) -> None:
-    """The coordinator orders with nonces that nobody signed, says a false end, and all is in the node's database."""
+    """Have the coordinator send unsigned nonces and a false result, and store the evidence in the node's database."""
     world, wallet = home.world, home.wallet
     view = world.request(wallet, payment(wallet, script=STRANGER))
     evil = EvilCoordinator(world)
@@ -45,7 +45,7 @@ def lied_to(home: Home) -> None:
 
 
 def said(capsys: pytest.CaptureFixture[str], *words: str, code: int = 0) -> tuple[Found, str]:
-    """What a command printed: its JSON, and its talk."""
+    """Run a command and return its JSON output and its stderr."""
     capsys.readouterr()
     assert run(["evidence", *words, "--json"]) == code
     out, err = capsys.readouterr()
@@ -54,7 +54,7 @@ def said(capsys: pytest.CaptureFixture[str], *words: str, code: int = 0) -> tupl
 
 
 def flipped(text: str) -> str:
-    """Hex with one bit of its middle byte the other way."""
+    """Flip one bit in the middle byte of a hex string."""
     raw = bytearray.fromhex(text)
     raw[len(raw) // 2] ^= 1
     return raw.hex()
@@ -79,7 +79,7 @@ def test_a_node_shows_what_its_coordinator_signed_and_anybody_checks_the_file(
         _, twice = said(capsys, "export", kinds["order-false"], "--out", "order-false.json", *AT_NODE, code=3)
         assert "order-false.json" in twice, "no file is written over"
         said(capsys, "show", "00000000", *AT_NODE, code=2)
-    for kind in kinds:  # the node may be gone: nothing but the file is needed
+    for kind in kinds:  # verification needs only the file, not the node
         found, _ = said(capsys, "verify", f"{kind}.json", "--roster", "roster.json")
         assert (found["holds"], found["culprit"], found["kind"]) == (True, "coord", kind)
 

@@ -1,4 +1,4 @@
-"""What the commands say of people: whom a node waits for, and how a person's answer ended."""
+"""Messages about approvers: whom a node waits for, and the outcome of an approver's reply."""
 
 from __future__ import annotations
 

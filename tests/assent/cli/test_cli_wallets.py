@@ -1,4 +1,4 @@
-"""What a person reads of wallets of every kind and of a PSBT: who signs, whose coins, and who cannot sign together."""
+"""The output for each kind of wallet and for a PSBT: the signers, the owner of each coin, and invalid quorums."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from taproot import Network, PsbtFacts, strip
 
 
 def shared(name: str = "shared") -> Wallet:
-    """Each two of two nodes and Core; an heir's leaf besides."""
+    """Return a 2-of-3 wallet of two nodes and Bitcoin Core, with a recovery leaf for an heir."""
     world = World(2, 2)
     world.scheme = "musig2"
     world.outsiders = (Outsiderly("core").entry(), Outsiderly("heir").entry(cosigns=False))
@@ -33,7 +33,7 @@ def wallet() -> Wallet:
 
 
 def test_a_list_says_of_each_how_many_sign_and_by_what(wallet: Wallet) -> None:
-    """The co-signer who is no node counts among those of whom so many sign."""
+    """An external co-signer counts towards the n of t-of-n."""
     assert _row(wallet_facts(wallet, "complete")) == (
         "shared: 2 of 3, musig2, regtest, complete; leaves: late"
     )

@@ -1,4 +1,4 @@
-"""The only client's disk dies, or a person's. Its 24 words are on paper."""
+"""Recovery of the only client, or of an approver, from its seed phrase after a disk failure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What keeps an owner from slipping between the online and the offline device."""
+"""Safeguards against an owner's mistakes during a round trip to the air-gapped signer."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""A PSBT is read however people and other programs save it, and what comes of it has the same form."""
+"""A PSBT is read in every common encoding, and results are written in the same encoding."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ tiers: [{name: all, when: {pays_only: anyone}, then: approve}]
 
 @pytest.fixture
 def signed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., int]:
-    """A client that has had `pay.psbt` signed; the command that asks for it again."""
+    """Set up a client whose `pay.psbt` was signed, and return a function that requests it again."""
     monkeypatch.chdir(tmp_path)
     made = Home.make(tmp_path, POLICY)
     world, wallet, now_ms = made.world, made.wallet, time.time_ns() // 1_000_000

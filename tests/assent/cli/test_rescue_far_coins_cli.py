@@ -1,4 +1,4 @@
-"""An address that `assent address` itself handed out after 900 payments; its coin cannot be rescued."""
+"""A coin can be rescued from an address that `assent address` handed out after 900 payments."""
 
 from __future__ import annotations
 
@@ -95,4 +95,4 @@ def test_a_coin_at_an_address_that_was_handed_out_can_be_rescued(
     said = capsys.readouterr().err
     assert code != 2, (
         said
-    )  # 2: refused before anybody is asked; here no coordinator answers, which is another code
+    )  # exit code 2 would mean that the coin was rejected; the missing coordinator gives another code

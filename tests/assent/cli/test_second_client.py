@@ -1,4 +1,4 @@
-"""Two clients stand in the roster. The one that made the wallet is gone; the other has the wallet's backup."""
+"""The client that created the wallet is lost, and the roster's second client imports the wallet from its backup."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_a_client_that_did_not_make_the_wallet_takes_it_from_its_backup(
         == 0
     )
     assert run(["roster", "accept", "roster.json", "--yes", "--datadir", "spare"]) == 0
-    # What the ceremony of a 2-of-2 leaves behind: its backup, with everybody's acknowledgement.
+    # The result of a 2-of-2 key generation: a backup with every acknowledgement.
     roster = read_roster(Path("roster.json"))
     members = tuple(CharterMember(n.identity, n.host_pubkeys[0], n.signing_pubkeys[0]) for n in roster.nodes)
     charter = Charter(
@@ -53,5 +53,5 @@ def test_a_client_that_did_not_make_the_wallet_takes_it_from_its_backup(
     capsys.readouterr()
     run(
         ["backup", "check", "vault.json", "--datadir", "spare"]
-    )  # the only command that a client shows a copy to
+    )  # a client imports a backup only through this command
     assert run(["address", "--datadir", "spare"]) == 0, capsys.readouterr().err
