@@ -7,14 +7,14 @@ from pathlib import Path
 
 import click
 
-from assent._client.backups import export_backup, read_backup_file, verify_copy
+from assent._client.backups import export_backup, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
 from cluster.storage.files import write_private
 from cluster.wallets.backup import qr_parts, qr_png, qr_text, read_backup
 
-__all__ = ["backup", "read_backup_file"]
+__all__ = ["backup"]
 
 
 @click.group()

@@ -18,7 +18,7 @@ from cluster.wallets.charter import FROST_SCHEME
 from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["keygen", "make_wallet", "propose_wallet"]
+__all__ = ["keygen", "propose_wallet"]
 
 
 @click.command()

@@ -9,9 +9,7 @@ from assent.cli.call import Call, common
 from cluster.admin.replies import WalletShown
 from cluster.process.config import read_config
 
-__all__ = ["wallets", "wallets_of"]
-
-wallets_of = list_wallets
+__all__ = ["wallets"]
 
 
 @click.command()
