@@ -1,4 +1,4 @@
-"""The course of a visit: is this disk the newest, then wallets, policies, the payment, a drill, a pool."""
+"""The steps of one air-gapped run: rollback check, key generation, policies, payment, drill and nonce pools."""
 
 from __future__ import annotations
 
@@ -22,106 +22,108 @@ from cluster.requests.drills import alone, round_id
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
-_OF_OTHERS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
-"""What an honest coordinator may bring in vain: it is left out, and the visit goes on."""
+_SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
+"""Message kinds that an honest coordinator may relay even though they are invalid. These are skipped, not fatal."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wishes:
-    """What the owner wants beside the bundle: a new policy, pools of this size, an older bundle taken."""
+    """The owner's options for a run: a new policy, the size of new nonce pools, and whether to accept an old bundle."""
 
     policy: PolicyProposed | None = None
     pool: int = 0
     older: bool = False
 
 
-def attend(visit: OfflineRun, owner: Owner, wishes: Wishes) -> SignedMessage | None:
-    """Do all that the bundle and the owner ask; the answer, if there is anything to carry back."""
-    if not wishes.older:
-        visit.check_age()
+def attend(run: OfflineRun, owner: Owner, options: Wishes) -> SignedMessage | None:
+    """Process a bundle and the owner's options. Return the signed answer, or None if there is nothing to send back."""
+    if not options.older:
+        run.check_age()
     with refusing():
-        if not visit.begin():
-            _older_copy(visit, owner)
-        _receive(visit, owner)
-        _wallets(visit, owner)
-        if visit.brought.header.request_id == NO_ID:
-            _policies(visit, owner)
+        if not run.begin():
+            _resolve_rollback(run, owner)
+        _receive(run, owner)
+        _advance_keygen(run, owner)
+        if run.brought.header.request_id == NO_ID:
+            _advance_policies(run, owner)
         else:
-            sign(visit, owner)
-        if wishes.policy is not None:
-            changes.propose(visit, wishes.policy, owner)
-        for wallet in [one for one in visit.node.keygen.wallets.values() if one.may_sign]:
-            if visit.brought.bundle.drill is not None:
-                visit.drilled.append(visit.do(partial(_drill, visit, wallet, visit.brought.bundle.drill)))
+            sign(run, owner)
+        if options.policy is not None:
+            changes.propose(run, options.policy, owner)
+        for wallet in [held for held in run.node.keygen.wallets.values() if held.may_sign]:
+            if run.brought.bundle.drill is not None:
+                run.drilled.append(run.do(partial(_drill, run, wallet, run.brought.bundle.drill)))
                 owner.tell(f"wallet {wallet.charter.name}: signed the drill, which moves no money")
-            if wishes.pool:
-                visit.do(partial(_new_pool, visit, wallet, wishes.pool))
-        return visit.answer()
+            if options.pool:
+                run.do(partial(_new_pool, run, wallet, options.pool))
+        return run.answer()
 
 
-def _older_copy(visit: OfflineRun, owner: Owner) -> None:
-    heads = visit.node.heads
-    why = "this device's records are an older copy: its anchor, or another node, knows of later ones"
+def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
+    heads = run.node.heads
+    reason = "this device's records were rolled back: its anchor or another node knows of later ones"
     if heads.quarantine is None:
-        why = f"this device's anchor vouches for nothing ({heads.anchor_fault})"
-    if not owner.accepts_loss(why):
-        raise StateError(f"{why}; nothing is signed until that is mended or accepted")
-    visit.owner_says(QuarantineEnded())
+        reason = f"this device's anchor cannot be verified ({heads.anchor_fault})"
+    if not owner.accepts_loss(reason):
+        raise StateError(
+            f"{reason}; nothing will be signed until you fix this or accept the loss", code="rollback"
+        )
+    run.owner_says(QuarantineEnded())
 
 
-def _receive(visit: OfflineRun, owner: Owner) -> None:
-    for message in visit.brought.letters:
+def _receive(run: OfflineRun, owner: Owner) -> None:
+    for message in run.brought.letters:
         try:
-            visit.receive(message)
+            run.receive(message)
         except BadMessage as bad:
-            if message.header.kind not in _OF_OTHERS and not bad.code.startswith("keygen-"):
+            if message.header.kind not in _SKIPPABLE_KINDS and not bad.code.startswith("keygen-"):
                 raise
-            owner.tell(f"a letter in the bundle is left out ({bad})")
-    for fault in (one.body for one in visit.said if isinstance(one.body, KeygenFault)):
-        owner.tell(f"a key could not be made ({fault.code}); the answer tells the others")
+            owner.tell(f"skipped an invalid message in the bundle ({bad})")
+    for fault in (sent.body for sent in run.said if isinstance(sent.body, KeygenFault)):
+        owner.tell(f"key generation failed ({fault.code}); import the answer to inform the other nodes")
 
 
-def _wallets(visit: OfflineRun, owner: Owner) -> None:
-    """The next step of each wallet that the bundle is about."""
-    keygen = visit.node.keygen
-    named = {message.header.request_id for message in visit.brought.letters}
-    for plan in [one for one in keygen.plans.values() if one.digest in named]:
-        if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= visit.now.wall_ms:
-            visit.owner_says(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
+def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
+    """Advance key generation for each wallet that the bundle has messages for."""
+    keygen = run.node.keygen
+    named = {message.header.request_id for message in run.brought.letters}
+    for plan in [known for known in keygen.plans.values() if known.digest in named]:
+        if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= run.now.wall_ms:
+            run.owner_says(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
         if plan.stage is Stage.AGREED:
-            visit.do(partial(keygen.deal_ahead, plan, visit.maker))
+            run.do(partial(keygen.deal_ahead, plan, run.maker))
         if plan.stage is Stage.MADE:
-            visit.owner_says(CopyShown(plan.charter.wallet_id, owner.keeps_copy(plan)))
-        _tell_stage(plan, owner)
+            run.owner_says(CopyShown(plan.charter.wallet_id, owner.keeps_copy(plan)))
+        _report_stage(plan, owner)
 
 
-def _tell_stage(plan: Plan, owner: Owner) -> None:
+def _report_stage(plan: Plan, owner: Owner) -> None:
     steps = (Stage.AGREED, Stage.UNDECIDED, Stage.COPIED)
     if plan.stage in steps:
         owner.tell(
-            f"wallet {plan.charter.name}: step {steps.index(plan.stage) + 1} of 3 of its key is done here"
+            f"wallet {plan.charter.name}: key generation step {steps.index(plan.stage) + 1} of 3 is done on this device"
         )
 
 
-def _policies(visit: OfflineRun, owner: Owner) -> None:
-    changes.go_on(visit, owner)
-    for question in visit.node.policies.questions(visit.now.wall_ms):
-        yes = owner.consents(question)
-        if yes is not None:
-            visit.owner_says(Answer(question.subject, yes))
+def _advance_policies(run: OfflineRun, owner: Owner) -> None:
+    changes.go_on(run, owner)
+    for question in run.node.policies.questions(run.now.wall_ms):
+        approved = owner.consents(question)
+        if approved is not None:
+            run.owner_says(Answer(question.subject, approved))
 
 
-def _drill(visit: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:
-    me, at_ms = wallet.charter.participant(visit.node.me), turn.now.wall_ms
-    assert me is not None  # it has the wallet
+def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:
+    me, at_ms = wallet.charter.participant(run.node.me), turn.now.wall_ms
+    assert me is not None  # a node is a member of every wallet that it holds
     drill, task, others = alone(wallet, me, nonce)
-    pubnonces, psigs = visit.premises.vault.sign_last(wallet, "", me, others, (task,), turn.random())
+    pubnonces, psigs = run.premises.vault.sign_last(wallet, "", me, others, (task,), turn.random())
     session_id = wallet.session_id(round_id(drill, 0), (*others, Signer(me, pubnonces)), (task,))
-    policy_ms = visit.premises.judge.budget_time(turn.now)
+    policy_ms = run.premises.judge.budget_time(turn.now)
     turn.store(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
     turn.store(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
     return Drilled(wallet.wallet_id, pubnonces[0], psigs[0])
 
 
-def _new_pool(visit: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
-    turn.send(Kind.POOL, visit.maker, visit.pools.make(wallet, size, turn), wallet_id=wallet.wallet_id)
+def _new_pool(run: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
+    turn.send(Kind.POOL, run.maker, run.pools.make(wallet, size, turn), wallet_id=wallet.wallet_id)

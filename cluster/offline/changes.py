@@ -1,4 +1,6 @@
-"""An offline node's own policy: what tightens holds at once, and the other nodes count a looser one's cooldown."""
+"""Policy changes on an air-gapped signer. A tighter policy applies at once; other nodes time a looser one's
+cooldown.
+"""
 
 from __future__ import annotations
 
@@ -16,58 +18,63 @@ from cluster.offline.round_trip import OfflineRun
 from policy.profile.wording import remaining
 
 
-def go_on(visit: OfflineRun, owner: Owner) -> None:
-    """Take what the others say of each change that waits, and tell the owner how it stands."""
-    changes = visit.node.policies.own
+def go_on(run: OfflineRun, owner: Owner) -> None:
+    """Apply the other nodes' reports to each pending policy change, and show the owner its status."""
+    changes = run.node.policies.own
     for pending in list(changes.pending.values()):
-        known_ms = visit.do(partial(_witnessed, visit, pending))
+        known_ms = run.do(partial(_witnessed, run, pending))
         name, ended = f"the looser policy {pending.terms.id.hex()[:16]}", changes.ended.get(pending.terms.id)
         if ended is not None:
             owner.tell(f"{name} is {ended.code.replace('-', ' ')}")
             continue
         standing = changes.standing(pending, 0)
-        lacks = [f"the consent of {who}" for who in standing.missing]
+        missing = [f"the consent of {who}" for who in standing.missing]
         if known_ms is None:
-            lacks.append("the other nodes to hear of it, and to be on at the next export")
+            missing.append("the other nodes to learn of it and be online at the next export")
         elif known_ms < standing.rule.cooldown_ms:
-            lacks.append(f"{remaining(standing.rule.cooldown_ms - known_ms)} of its cooldown")
-        owner.tell(f"{name} waits for {' and '.join(lacks)}")
+            missing.append(f"{remaining(standing.rule.cooldown_ms - known_ms)} of its cooldown")
+        owner.tell(f"{name} waits for {' and '.join(missing)}")
 
 
-def propose(visit: OfflineRun, word: PolicyProposed, owner: Owner) -> None:
-    """The owner's new profile; ConfigError when it cannot be."""
-    changes = visit.node.policies.own
-    before = changes.pending.get(word.wallet_id)
-    if before is not None and (before.texts.text, before.texts.base) == (word.text, word.base):
-        return  # the same command again must not begin the cooldown anew
+def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
+    """Propose the owner's new policy. Raise ConfigError if the node rejects it."""
+    changes = run.node.policies.own
+    before = changes.pending.get(proposal.wallet_id)
+    if before is not None and (before.texts.text, before.texts.base) == (proposal.text, proposal.base):
+        return  # repeating the command must not restart the cooldown
     try:
-        visit.owner_says(word)
+        run.owner_says(proposal)
     except NothingToAnswer as why:
         raise ConfigError(str(why)) from None
-    pending = changes.pending.get(word.wallet_id)
+    pending = changes.pending.get(proposal.wallet_id)
     if pending is None or pending is before:
-        owner.tell("the policy is in force")
+        owner.tell("the policy is active")
         return
     cooldown = remaining(changes.standing(pending, 0).rule.cooldown_ms)
-    owner.tell(f"the policy is looser: import the answer, and bring a new bundle {cooldown} after that")
+    owner.tell(
+        f"the policy is looser, so a cooldown applies: import the answer, and bring a new bundle {cooldown} after that"
+    )
 
 
-def _witnessed(visit: OfflineRun, pending: Pending, turn: Turn) -> int | None:
-    """For how long min(t, n-1) other nodes of every wallet have known of it: as many as vouch for a clock."""
-    changes, known = visit.node.policies.own, {}
-    for peer, said in visit.brought.reserved.items():
-        for seen in (one for one in said.changes if one.change_id == pending.terms.id):
+def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
+    """Record and return how long, in ms, enough other nodes have known of a pending change; None if too few do.
+
+    Each wallet needs min(t, n-1) other nodes, the same number that it takes to confirm a clock.
+    """
+    changes, known = run.node.policies.own, {}
+    for peer, report in run.brought.reserved.items():
+        for seen in (item for item in report.changes if item.change_id == pending.terms.id):
             known[peer] = seen.known_ms
             if seen.consent is not None:
-                with suppress(BadMessage):  # one node's nonsense must not spoil the visit
+                with suppress(BadMessage):  # one node's invalid consent must not abort the run
                     changes.receive(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
-    least = []
-    for charter in (wallet.charter for wallet in visit.node.keygen.wallets.values()):
-        times = sorted(known[one.identity] for one in charter.members if one.identity in known)
+    per_wallet = []
+    for charter in (wallet.charter for wallet in run.node.keygen.wallets.values()):
+        times = sorted(known[item.identity] for item in charter.members if item.identity in known)
         needed = min(charter.t, charter.n - 1)
         if not 0 < needed <= len(times):
             return None
-        least.append(times[-needed])
-    if least:
-        changes.witnessed(pending, min(least), turn)
-    return min(least, default=None)
+        per_wallet.append(times[-needed])
+    if per_wallet:
+        changes.witnessed(pending, min(per_wallet), turn)
+    return min(per_wallet, default=None)

@@ -1,6 +1,8 @@
-"""A bundle as it crosses the gap: `assent-bundle` | version (1) | what it is (1) | content | checksum (4).
+"""The encoding for data that crosses the air gap: `assent-bundle` | version (1) | kind (1) | content | checksum
+(4).
 
-The checksum only tells damage from forgery: what counts in the content is signed, or covered by compared words.
+The checksum only distinguishes damage from forgery. The content is authenticated by signatures or by the
+fingerprint that the users compare.
 """
 
 from __future__ import annotations
@@ -19,26 +21,26 @@ _CHECK_BYTES = 4
 
 
 class There(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A Bundle, on its way to an offline node."""
+    """A signed `Bundle` for an air-gapped signer."""
 
     bundle: SignedMessage
 
 
 class Back(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Its BundleAnswer."""
+    """An air-gapped signer's signed `BundleAnswer`."""
 
     answer: SignedMessage
 
 
 class ServerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What the table of a meeting answers to a device that joins (`cluster.joining.messages.Heard`)."""
+    """The pairing server's reply to an air-gapped participant (`cluster.joining.messages.Heard`)."""
 
     meeting: Bytes32
     heard: bytes
 
 
 class ParticipantEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What that device says to the table."""
+    """An air-gapped participant's message to the pairing server."""
 
     said: bytes
 
@@ -48,22 +50,24 @@ _KINDS: tuple[type[Content], ...] = (There, Back, ServerEnvelope, ParticipantEnv
 
 
 def wrap(content: Content) -> bytes:
-    """The bytes of a file, or of a series of QR codes."""
+    """Encode an envelope, for a file or a series of QR codes."""
     body = MAGIC + bytes([BUNDLE_VERSION, _KINDS.index(type(content))]) + encode(content)
     return body + sha256(body).digest()[:_CHECK_BYTES]
 
 
 def unwrap(data: bytes) -> Content:
-    """What they hold; UsageError in one sentence."""
+    """Decode an envelope. Raise UsageError if it is damaged, malformed or of a newer version."""
     body, check = data[:-_CHECK_BYTES], data[-_CHECK_BYTES:]
     if not data.startswith(MAGIC):
-        raise UsageError("this is not a bundle: `assent offline export` makes one")
+        raise UsageError("this is not a bundle; create one with `assent offline export`", code="not-a-bundle")
     if len(body) < len(MAGIC) + 2 or sha256(body).digest()[:_CHECK_BYTES] != check:
-        raise UsageError("this bundle is damaged or cut short: carry it over again")
+        raise UsageError("this bundle is damaged or truncated; transfer it again", code="bundle-damaged")
     version, kind = body[len(MAGIC) : len(MAGIC) + 2]
     if version != BUNDLE_VERSION or kind >= len(_KINDS):
-        raise UsageError("this bundle is of a newer version of Assent: install that one here")
+        raise UsageError(
+            "this bundle is from a newer version of Assent; install that version here", code="newer-version"
+        )
     try:
         return decode(body[len(MAGIC) + 2 :], _KINDS[kind])
     except ValueError:
-        raise UsageError("this bundle was altered: export it again") from None
+        raise UsageError("this bundle was altered; export it again", code="invalid-bundle") from None

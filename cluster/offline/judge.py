@@ -1,4 +1,4 @@
-"""The judge of a node that is visited."""
+"""Policy evaluation on an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from policy.judging.facts import Facts
 
 
 class OfflineJudge(PolicyJudge):
-    """Judges by the policy, and counts blocks by the lock times that it signs."""
+    """A `PolicyJudge` that estimates the block height from the lock times of the transactions that it signs."""
 
     def facts(self, subject: Subject, words: Words, now: Now) -> Facts:
-        """All that a judgement of this moment rests on."""
+        """Return the inputs for policy evaluation, marked as coming from an air-gapped signer."""
         return replace(super().facts(subject, words, now), is_offline=True)

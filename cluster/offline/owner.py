@@ -1,4 +1,4 @@
-"""What a visit asks of the person who stands at the device."""
+"""The interface through which an air-gapped signer interacts with its owner."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from cluster.node.ticket import Ticket
 
 
 class Owner(Protocol):
-    """A terminal, or a test. Each question may end the visit by a ClusterError: what was committed stays."""
+    """The owner's user interface. Any method may raise ClusterError to abort the run; committed records remain."""
 
     def tell(self, text: str) -> None:
-        """Show one line."""
+        """Show one line of text."""
 
     def accepts_loss(self, why: str) -> bool:
-        """Whether to go on with records that may be an older copy, and so with every budget used up."""
+        """Ask whether to continue with records that may be rolled back, which counts every budget as spent."""
 
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
-        """Show a payment, and which other devices have approved it."""
+        """Show a payment and the names of the other devices that approved it."""
 
     def confirms(self, ticket: Ticket) -> Answer:
-        """Their yes or no to the payment that was shown."""
+        """Ask the owner to approve or reject the payment that was shown."""
 
     def pool_words(self, words: str) -> bool:
-        """Whether these stand last on their paper; they must not be shown."""
+        """Return True if `words` match the last pool code that the owner wrote down. Must not display `words`."""
 
     def wants_wallet(self, plan: Plan, question: Question) -> bool:
-        """Their yes or no to a proposed wallet."""
+        """Ask the owner to approve a proposed wallet."""
 
     def keeps_copy(self, plan: Plan) -> bytes:
-        """Write the wallet's backup and read it again; what is acknowledged of that copy."""
+        """Write the wallet's backup, read it back, and return the value that acknowledges that copy."""
 
     def consents(self, question: Question) -> bool | None:
-        """Their word on another node's looser policy; None leaves it for a later visit."""
+        """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""

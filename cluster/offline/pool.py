@@ -1,7 +1,8 @@
-"""Nonces that an offline node made ahead, for quorums with a second offline node: only one can sign last.
+"""Pools of pregenerated nonces, for quorums with two air-gapped signers, of which only one can sign last.
 
-A nonce that serves twice gives the share away, and a disk that is put back would let it. So each is used up on the
-disk before it serves, and the pool is burned unless the records and the owner's paper both agree with its file.
+Reusing a nonce leaks the share, and restoring an old disk image could cause reuse. Each nonce is therefore
+erased from disk before it signs, and the pool is destroyed unless its file matches both the record log and the
+code that the owner wrote down.
 """
 
 from __future__ import annotations
@@ -25,17 +26,17 @@ from curve import tagged_hash
 
 
 class Drawer(Protocol):
-    """Where pools lie, by wallet id: not in the records, which keep everything for ever."""
+    """Storage for nonce pools, by wallet id. It is separate from the record log, which can never erase anything."""
 
     def read(self, wallet_id: bytes) -> bytes:
-        """What was written last; empty where nothing was."""
+        """Return the wallet's stored pool, or b"" if there is none."""
 
     def write(self, wallet_id: bytes, data: bytes) -> None:
-        """Put this in the place of what was there, durably, before it returns."""
+        """Replace the wallet's stored pool, and return only once the write is durable."""
 
 
 class Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A pool on the disk: `sealed` is the seed of the nonce with the number `used`, and of those after it."""
+    """A stored nonce pool. `sealed` is the encrypted seed of nonce number `used` and all later ones."""
 
     digest: Bytes32
     lineage: Count
@@ -45,67 +46,71 @@ class Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def mark(self) -> bytes:
-        """Another with each use."""
+        """A hash of the pool's state, which changes with every use."""
         return tagged_hash("assent/pool/mark", encode(self))
 
     @property
     def words(self) -> str:
-        """What the owner writes on paper, which no backup brings back."""
+        """A two-word code of the pool's state. The owner writes it on paper, where no disk restore can roll it back."""
         return " ".join(request_words(self.mark).split()[:2])
 
     @property
     def left(self) -> str:
-        """In words."""
+        """The number of unused nonces as text, such as "200 of 256 left"."""
         return f"{self.size - self.used} of {self.size} left"
 
 
 class Pools:
-    """The pools of one node, held against where its records say that each stands."""
+    """A node's nonce pools, checked against the state that its record log expects."""
 
     def __init__(self, vault: Vault, drawer: Drawer, chain: RecordLog) -> None:
         self._vault = vault
-        self._drawer = drawer
+        self._storage = drawer
         moves = (record for record, _ in chain.standing() if record.kind == "pool-moved")
         self._marks = {record.wallet_id: decode(record.body, PoolMoved).mark for record in moves}
         self.moved: dict[bytes, Kept] = {}
-        """Those that this visit made or used."""
+        """The pools that were created or used in this run, by wallet id."""
 
     def find(self, wallet_id: bytes, lineage: int) -> Kept | None:
-        """The pool of a wallet; one that may be an older copy is burned."""
-        data = self._drawer.read(wallet_id)
+        """Return the wallet's pool, or None. A pool that may have been rolled back is destroyed."""
+        data = self._storage.read(wallet_id)
         try:
-            kept = decode(data, Kept)
+            pool = decode(data, Kept)
         except ValueError:
             return None
-        if (kept.mark, kept.lineage) != (self._marks.get(wallet_id), lineage):
+        if (pool.mark, pool.lineage) != (self._marks.get(wallet_id), lineage):
             self.burn(wallet_id)
             return None
-        return kept
+        return pool
 
     def burn(self, wallet_id: bytes) -> None:
-        """None of its nonces ever serves."""
-        if self._drawer.read(wallet_id):
-            self._drawer.write(wallet_id, b"")
+        """Destroy the wallet's pool, so that none of its nonces can be used."""
+        if self._storage.read(wallet_id):
+            self._storage.write(wallet_id, b"")
 
     def make(self, wallet: Wallet, size: int, turn: Turn) -> Pool:
-        """A new one, in the place of any older."""
-        # Should the randomness ever repeat itself, the records do not.
+        """Create a pool of `size` nonces, replacing any existing one, and return its public nonces."""
+        # Mixing in the log head keeps the seed unique even if the random source repeats.
         entropy = tagged_hash("assent/pool/entropy", turn.random(), turn.head.hash)
         sealed, pubnonces = self._vault.new_pool(wallet, size, entropy)
-        self._keep(wallet, Kept(pool_digest(pubnonces), turn.lineage, size, 0, sealed), turn)
+        self._store(wallet, Kept(pool_digest(pubnonces), turn.lineage, size, 0, sealed), turn)
         return Pool((turn.lineage, turn.head.height), pubnonces)
 
     def use_up(self, wallet: Wallet, first: int, count: int, turn: Turn) -> bytes:
-        """Erase these nonces from the disk, and all before them; their sealed seed. ValueError when they are gone."""
-        kept = self.find(wallet.wallet_id, turn.lineage)
-        if kept is None or not kept.used <= first <= kept.size - count:
-            raise ValueError("its nonces from this device's pool are used up")
-        sealed = self._vault.pool_after(wallet, kept.sealed, first - kept.used, turn.random())
+        """Erase `count` nonces from index `first`, and all earlier ones, from disk and return their sealed
+        seed.
+
+        Raise ValueError if the pool no longer has them.
+        """
+        pool = self.find(wallet.wallet_id, turn.lineage)
+        if pool is None or not pool.used <= first <= pool.size - count:
+            raise ValueError("the requested nonces from this device's pool are used up")
+        sealed = self._vault.pool_after(wallet, pool.sealed, first - pool.used, turn.random())
         rest = self._vault.pool_after(wallet, sealed, count, turn.random())
-        self._keep(wallet, replace(kept, used=first + count, sealed=rest), turn)
+        self._store(wallet, replace(pool, used=first + count, sealed=rest), turn)
         return sealed
 
-    def _keep(self, wallet: Wallet, kept: Kept, turn: Turn) -> None:
-        self._drawer.write(wallet.wallet_id, encode(kept))
-        turn.store(PoolMoved(turn.now.wall_ms, kept.mark), wallet.wallet_id)
-        self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = kept.mark, kept
+    def _store(self, wallet: Wallet, pool: Kept, turn: Turn) -> None:
+        self._storage.write(wallet.wallet_id, encode(pool))
+        turn.store(PoolMoved(turn.now.wall_ms, pool.mark), wallet.wallet_id)
+        self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = pool.mark, pool

@@ -1,7 +1,8 @@
-"""One visit to a node without network: a bundle goes in, each step is committed, and one answer comes out.
+"""Runs an air-gapped signer on one bundle, committing each step and producing one answer.
 
-The node's clock is not read. A visit happens at the time that its bundle states, so that the letters in it make sense.
-That time is the word of an untrusted coordinator, and moves no budget: the policy's clock stays in doubt.
+The node's clock is never read. The run uses the bundle's timestamp, so that the bundle's messages are not
+expired. That timestamp comes from an untrusted coordinator, so it does not advance the policy clock or refill
+any budget.
 """
 
 from __future__ import annotations
@@ -33,16 +34,18 @@ T = TypeVar("T")
 
 @contextmanager
 def refusing(what: str = "bundle") -> Iterator[None]:
-    """What is wrong with a letter becomes one sentence for the person who carried it."""
+    """Convert a BadMessage raised in the block into a UsageError that tells the user to export again."""
     try:
         yield
     except BadMessage as bad:
-        raise UsageError(f"this {what} is refused: {str(bad).partition(': ')[2]}; export it again") from None
+        raise UsageError(
+            f"this {what} is refused: {str(bad).partition(': ')[2]}; export it again", code="invalid-bundle"
+        ) from None
 
 
 @dataclass(frozen=True, slots=True)
 class Brought:
-    """A bundle whose signatures are good; `reserved` is by identity key."""
+    """A bundle whose signatures were verified. `reserved` is keyed by node identity key."""
 
     header: Header
     bundle: Bundle
@@ -51,23 +54,27 @@ class Brought:
 
     @classmethod
     def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> Brought:
-        """UsageError unless it is for this node; no secret is needed for that."""
+        """Verify and parse a bundle, without using any secret. Raise UsageError if it is invalid or for another
+        node.
+        """
         with refusing():
             header, bundle, messages = read_bundle(signed, roster, me)
-            reserved = dict(read_reserved(one, roster, me, header.request_id) for one in bundle.reserved)
-            asked = (header_of(one.body.request.letter) for one in messages if isinstance(one.body, Propose))
-            proposed = [(one.wallet_id, one.request_id) for one in asked]
+            reserved = dict(read_reserved(item, roster, me, header.request_id) for item in bundle.reserved)
+            asked = (
+                header_of(item.body.request.letter) for item in messages if isinstance(item.body, Propose)
+            )
+            proposed = [(item.wallet_id, item.request_id) for item in asked]
             wanted = [] if header.request_id == NO_ID else [(header.wallet_id, header.request_id)]
             if proposed != wanted or len(reserved) != len(bundle.reserved):
-                raise BadMessage("bundle-mixed", "its parts are of several bundles")
+                raise BadMessage("bundle-mixed", "it mixes parts of several bundles")
             if not wanted and roster.coordinator(header.sender) is None:
-                raise BadMessage("rescue-only", "its maker may gather a rescue, and nothing else")
+                raise BadMessage("rescue-only", "its creator is only allowed to coordinate a rescue")
         return cls(header, bundle, messages, reserved)
 
 
 @dataclass(frozen=True, slots=True)
 class Premises:
-    """The node and what it stands on; `commit` returns once records are on the disk, `entropy` gives 32 bytes."""
+    """The node and its dependencies. `commit` returns once records are durable; `entropy` returns 32 random bytes."""
 
     node: Node
     vault: Vault
@@ -79,7 +86,7 @@ class Premises:
 
 
 class OfflineRun:
-    """Drives a node through one bundle, and collects what it says."""
+    """Drives a node through one bundle and collects its outgoing messages."""
 
     def __init__(self, premises: Premises, brought: Brought) -> None:
         self.premises, self.node, self.brought = premises, premises.node, brought
@@ -90,32 +97,35 @@ class OfflineRun:
         self.verdict: SignedMessage | None = None
         self.signed: list[SignedOffline] = []
         self.drilled: list[Drilled] = []
-        self._visits = [
-            decode(one.body, OfflineRunRecord) for one, _ in premises.chain.standing() if one.kind == "visit"
+        self._earlier_runs = [
+            decode(record.body, OfflineRunRecord)
+            for record, _ in premises.chain.standing()
+            if record.kind == "visit"
         ]
         self.pools = Pools(premises.vault, premises.drawer, premises.chain)
 
     def check_age(self) -> None:
-        """UsageError for a bundle that a later one has replaced, or that had expired when the last one was made."""
+        """Raise UsageError if the bundle is superseded, or expired before the last processed bundle was created."""
         header = self.brought.header
-        same = [one for one in self._visits if one.request_id == header.request_id]
+        same = [run for run in self._earlier_runs if run.request_id == header.request_id]
         is_replaced = bool(same) and self.now.wall_ms < same[-1].at_ms
-        if is_replaced or (self._visits and header.expires_at_ms < self._visits[-1].at_ms):
+        if is_replaced or (self._earlier_runs and header.expires_at_ms < self._earlier_runs[-1].at_ms):
             raise UsageError(
-                "this bundle is older than one that was here before: export it again "
-                "(--older takes it, if the coordinator's clock was ahead then)"
+                "this bundle is older than one that this device already processed; export it again, "
+                "or pass --older if the coordinator's clock was ahead then",
+                code="bundle-outdated",
             )
 
     def begin(self) -> bool:
-        """Start the node; whether its records are the newest, as far as its anchor and the others know."""
+        """Start the node. Return True if neither its anchor nor the other nodes indicate a rollback."""
         node = self.node
         node.policies.own.is_offline = True
-        self._carry_out(node.start(self.now, self.premises.entropy()))
+        self._apply_step(node.start(self.now, self.premises.entropy()))
 
         def compare(turn: Turn) -> None:
-            for peer, said in self.brought.reserved.items():
-                if said.statement is not None:
-                    node.heads.handed_back(peer, said.statement, turn)
+            for peer, report in self.brought.reserved.items():
+                if report.statement is not None:
+                    node.heads.handed_back(peer, report.statement, turn)
             node.heads.stand_alone(turn)
 
         self.do(compare)
@@ -124,47 +134,54 @@ class OfflineRun:
         return node.heads.settled
 
     def receive(self, message: Message) -> None:
-        """Give the node one letter of the bundle; BadMessage says what is wrong with it."""
+        """Pass one of the bundle's messages to the node. Raise BadMessage if it is invalid."""
         self.do(
             lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
         )
 
-    def owner_says(self, word: OwnerSays) -> None:
-        """Raises NothingToAnswer."""
-        self._carry_out(self.node.answer(word, self.now, self.premises.entropy()))
+    def owner_says(self, reply: OwnerSays) -> None:
+        """Pass the owner's reply or command to the node. Raise NothingToAnswer if it does not apply."""
+        self._apply_step(self.node.answer(reply, self.now, self.premises.entropy()))
 
     def do(self, act: Callable[[Turn], T]) -> T:
-        """One step; what it noted is committed before its result, or its BadMessage, comes out."""
-        came: list[T | BadMessage] = []
+        """Run `act` as one node step, and commit its records before returning its result or raising its BadMessage."""
+        outcomes: list[T | BadMessage] = []
 
         def caught(turn: Turn) -> None:
             try:
-                came.append(act(turn))
+                outcomes.append(act(turn))
             except BadMessage as bad:
-                came.append(bad)
+                outcomes.append(bad)
 
-        self._carry_out(self.node.visited(caught, self.now, self.premises.entropy()))
-        if isinstance(came[0], BadMessage):
-            raise came[0]
-        return came[0]
+        self._apply_step(self.node.visited(caught, self.now, self.premises.entropy()))
+        if isinstance(outcomes[0], BadMessage):
+            raise outcomes[0]
+        return outcomes[0]
 
     def answer(self) -> SignedMessage | None:
-        """All that the node has to say, with how far its records have come; None when there is nothing to carry."""
+        """Return the signed answer, with the node's messages and log head, or None if there is nothing to send back."""
         header = self.brought.header
         self.do(lambda turn: turn.store(OfflineRunRecord(turn.now.wall_ms, header.request_id)))
         self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))
-        *_, beat = (one for one in self.said if one.header.kind is Kind.HEARTBEAT)
-        news = [one for one in self.said if one.header.kind in BACK and one.header.kind is not Kind.HEARTBEAT]
+        *_, beat = (message for message in self.said if message.header.kind is Kind.HEARTBEAT)
+        news = [
+            message
+            for message in self.said
+            if message.header.kind in BACK and message.header.kind is not Kind.HEARTBEAT
+        ]
         if not (news or self.verdict or self.drilled):
             return None
-        once = {(one.header.kind, one.header.request_id, one.body): one.signed for one in (*news, beat)}
-        body = BundleAnswer(tuple(once.values()), self.verdict, tuple(self.signed), tuple(self.drilled))
+        unique = {
+            (message.header.kind, message.header.request_id, message.body): message.signed
+            for message in (*news, beat)
+        }
+        body = BundleAnswer(tuple(unique.values()), self.verdict, tuple(self.signed), tuple(self.drilled))
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         return self.do(lambda turn: turn.write(topic, Kind.BUNDLE_ANSWER, self.maker, body, life_ms=life_ms))
 
-    def _carry_out(self, step: Step) -> None:
+    def _apply_step(self, step: Step) -> None:
         if step.store:
             self.premises.commit(step.store)
-        ours = (one for one in step.send if one.addressee == self.maker)
-        self.said += [stored_message(SignedMessage(one.letter, one.signature)) for one in ours]
+        ours = (outgoing for outgoing in step.send if outgoing.addressee == self.maker)
+        self.said += [stored_message(SignedMessage(outgoing.letter, outgoing.signature)) for outgoing in ours]
         self.notices += step.notify

@@ -1,4 +1,4 @@
-"""What a coordinator says of an export or import, in words that lead on."""
+"""Turns the coordinator's reply to a bundle export or import into an error with advice."""
 
 from __future__ import annotations
 
@@ -6,38 +6,44 @@ from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refuse
 from cluster.messages.offline import BundleTold, Outcome
 from cluster.roster.roster import Roster
 
-_SAYS: dict[Outcome, tuple[type[ClusterError], str]] = {
-    Outcome.REFUSED: (Refused, "{who} did not sign; its screen said why"),
-    Outcome.ENDED: (NoQuorum, "this request has expired or was refused: ask anew, and export that"),
+_ERRORS: dict[Outcome, tuple[type[ClusterError], str]] = {
+    Outcome.REFUSED: (Refused, "{who} did not sign; the reason is on that device's screen"),
+    Outcome.ENDED: (NoQuorum, "this request has expired or was refused; make a new request and export that"),
     Outcome.NONCES_LOST: (
         NonceError,
-        "the online nodes have lost their nonces for this bundle (a restart, or sleep): export it again",
+        "the online nodes lost their nonces for this bundle after a restart or sleep; export it again",
     ),
     Outcome.POOL_SHORT: (
         NonceError,
-        "two offline devices need pools, and spend by no recovery leaf; too few nonces are known of: {who} "
-        "(assent pages two-offline-devices)",
+        "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
+        "too few pool nonces are known for: {who} (see `assent pages two-offline-devices`)",
     ),
-    Outcome.TOO_LARGE: (UsageError, "this does not fit into one bundle: spend fewer coins at once"),
-    Outcome.WHICH_NODE: (UsageError, "say with --to which device it is for: {who}"),
+    Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
+    Outcome.WHICH_NODE: (UsageError, "choose the device with --to: {who}"),
     Outcome.UNKNOWN: (UsageError, "the coordinator has no such open request{open}"),
     Outcome.SENSELESS: (
         UsageError,
-        "the coordinator finds that this answer does not fit its request: export again",
+        "the answer does not match the coordinator's request; export again",
     ),
 }
-_NOT_YET = (Waiting, "too few approve it for a trip to help; waiting for the yes of one or more of: {who}")
-_HALF_SIGNED = (Waiting, "the answer is taken; waiting for one or more of: {who}. The same command goes on")
+_NOT_YET = (
+    Waiting,
+    "too few approvals to export a bundle; waiting for the approval of one or more of: {who}",
+)
+_HALF_SIGNED = (
+    Waiting,
+    "the answer was imported; waiting for one or more of: {who}; run the same command again to resume",
+)
 
 
-def trouble(told: BundleTold, roster: Roster, *, is_import: bool) -> ClusterError:
-    """Why there is no bundle, or no transaction yet."""
-    says = _SAYS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
-    error, text = says.get(told.outcome, (PeerError, "the coordinator answers something else than was asked"))
-    listed = f"; open: {', '.join(one.hex()[:16] for one in told.open)}" if told.open else ""
-    return error(text.format(who=names(told, roster) or "none", open=listed))
+def trouble(reply: BundleTold, roster: Roster, *, is_import: bool) -> ClusterError:
+    """Return the error that explains why an export gave no bundle, or an import no transaction."""
+    errors = _ERRORS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
+    error, text = errors.get(reply.outcome, (PeerError, "unexpected reply from the coordinator"))
+    listed = f"; open: {', '.join(one.hex()[:16] for one in reply.open)}" if reply.open else ""
+    return error(text.format(who=names(reply, roster) or "none", open=listed))
 
 
-def names(told: BundleTold, roster: Roster) -> str:
-    """The nodes that it names."""
-    return ", ".join(node.name for node in roster.nodes if node.identity in told.nodes)
+def names(reply: BundleTold, roster: Roster) -> str:
+    """Return the comma-separated names of the nodes that the reply lists."""
+    return ", ".join(node.name for node in roster.nodes if node.identity in reply.nodes)

@@ -1,1 +1,1 @@
-"""What a wallet holds, as the chain says it: coins and history, and payments on their way."""
+"""The wallet database: UTXOs and history from the chain, pending payments, swaps and labels."""

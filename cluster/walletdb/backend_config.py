@@ -1,4 +1,4 @@
-"""`chain` in config.yaml: which Bitcoin nodes or servers tell of the chain; whatever is not understood is refused."""
+"""Reads and writes the `chain` section of config.yaml, which lists the chain backends. Unknown keys are errors."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ _KINDS = {
 
 @dataclass(frozen=True, slots=True)
 class NodeBackend:
-    """A Bitcoin node that serves block filters: HOST or HOST:PORT."""
+    """A Bitcoin P2P node that serves block filters. `where` is HOST or HOST:PORT."""
 
     where: str
 
 
 @dataclass(frozen=True, slots=True)
 class ElectrumBackend:
-    """An Electrum server; `certificate` is the SHA-256 of its certificate, where no authority vouches for it."""
+    """An Electrum server. `certificate` optionally pins the SHA-256 of a certificate that no CA has signed."""
 
     host: str
     port: int
@@ -43,7 +43,7 @@ class ElectrumBackend:
 
 @dataclass(frozen=True, slots=True)
 class CoreBackend:
-    """Bitcoin Core's RPC, with its cookie file, or a private file that holds USER:PASSWORD."""
+    """A Bitcoin Core RPC endpoint, with either a cookie file or a private file that holds USER:PASSWORD."""
 
     url: str
     cookie_file: Path | None = None
@@ -54,47 +54,53 @@ ChainPlace = NodeBackend | ElectrumBackend | CoreBackend
 
 
 def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
-    """One, or a list of them that must agree; ProfileError says which line is wrong."""
-    return tuple(_place(one) for one in (tree.items if isinstance(tree, Sequence) else (tree,)))
+    """Parse one backend or a list of backends. Raise ProfileError, with the line number, if an entry is invalid."""
+    return tuple(_read_backend(item) for item in (tree.items if isinstance(tree, Sequence) else (tree,)))
 
 
-def write_chain(places: Iterable[ChainPlace]) -> list[str]:
+def write_chain(backends: Iterable[ChainPlace]) -> list[str]:
     """Return the lines of config.yaml that name these backends."""
-    lines = [f"  {'  ' if at else '- '}{line}" for place in places for at, line in enumerate(_written(place))]
+    lines = [
+        f"  {'  ' if at else '- '}{line}"
+        for backend in backends
+        for at, line in enumerate(_backend_lines(backend))
+    ]
     return ["chain:", *lines] if lines else []
 
 
-def _written(place: ChainPlace) -> list[str]:
-    if isinstance(place, NodeBackend):
-        return [f'"{quoted(place.where)}"']
+def _backend_lines(backend: ChainPlace) -> list[str]:
+    if isinstance(backend, NodeBackend):
+        return [f'"{quoted(backend.where)}"']
     fields: dict[str, object]
-    if isinstance(place, ElectrumBackend):
-        url = f"{'ssl' if place.secure else 'tcp'}://{join_address(place.host, place.port)}"
-        fields = {"kind": "electrum", "url": url, "certificate": place.certificate.hex()}
+    if isinstance(backend, ElectrumBackend):
+        url = f"{'ssl' if backend.secure else 'tcp'}://{join_address(backend.host, backend.port)}"
+        fields = {"kind": "electrum", "url": url, "certificate": backend.certificate.hex()}
     else:
         fields = {
             "kind": "core",
-            "url": place.url,
-            "cookie_file": place.cookie_file,
-            "password_file": place.password_file,
+            "url": backend.url,
+            "cookie_file": backend.cookie_file,
+            "password_file": backend.password_file,
         }
     return [f'{key}: "{quoted(str(value))}"' for key, value in fields.items() if value]
 
 
-def _place(tree: Node) -> ChainPlace:
+def _read_backend(tree: Node) -> ChainPlace:
     if isinstance(tree, Scalar | Sequence):
         if not _HOST.fullmatch(need_text(tree, _HINT)):
             raise ProfileError(tree.line, tree.path, _HINT)
         return NodeBackend(need_text(tree, _HINT))
     fields = Fields(tree, ("kind", "url", *(key for words in _KINDS.values() for key in words)))
-    kind_at = fields.need("kind", "one of electrum, core")
-    kind = need_text(kind_at, "one of electrum, core")
+    kind_at = fields.need("kind", "expected one of electrum, core")
+    kind = need_text(kind_at, "expected one of electrum, core")
     if kind not in _KINDS:
-        raise ProfileError(kind_at.line, kind_at.path, "one of electrum, core")
+        raise ProfileError(kind_at.line, kind_at.path, "expected one of electrum, core")
     for other, words in _KINDS.items():
         for key in words:
             if other != kind and (wrong := fields.get(key)) is not None:
-                raise ProfileError(wrong.line, wrong.path, f"is for `kind: {other}`; this is `kind: {kind}`")
+                raise ProfileError(
+                    wrong.line, wrong.path, f"applies only to `kind: {other}`, not to `kind: {kind}`"
+                )
     return _electrum(fields) if kind == "electrum" else _core(fields)
 
 
@@ -102,26 +108,32 @@ def _electrum(fields: Fields) -> ElectrumBackend:
     hint = "write ssl://HOST:PORT or tcp://HOST:PORT"
     secure, host, port = _url(fields, ("ssl", "tcp"), hint)
     pin = fields.get("certificate")
-    shown = "" if pin is None else need_text(pin, "write the SHA-256 of its certificate").replace(":", "")
+    shown = (
+        ""
+        if pin is None
+        else need_text(pin, "write the SHA-256 of the server's certificate").replace(":", "")
+    )
     if pin is not None and not (_PIN.fullmatch(shown) and secure == "ssl"):
-        raise ProfileError(pin.line, pin.path, "64 hex digits, for an ssl:// address")
+        raise ProfileError(pin.line, pin.path, "must be 64 hex digits, and needs an ssl:// address")
     return ElectrumBackend(host, port, secure == "ssl", bytes.fromhex(shown))
 
 
 def _core(fields: Fields) -> CoreBackend:
-    hint = "write http://127.0.0.1:8332, or https:// and another machine"
+    hint = "write http://127.0.0.1:8332, or an https:// URL for another machine"
     scheme, host, port = _url(fields, ("http", "https"), hint)
     if (
         scheme == "http" and not is_loopback(host) and not is_onion(host)
     ):  # Tor encrypts up to an onion service
         at = fields.need("url", hint)
         raise ProfileError(
-            at.line, at.path, "is not this machine, and its password would travel for all to read"
+            at.line, at.path, "is not this machine, so http would expose the RPC password; use https"
         )
     files = [_file(fields, key) for key in ("cookie_file", "password_file")]
     if (files[0] is None) == (files[1] is None):
         at = fields.need("url", hint)
-        raise ProfileError(at.line, at.path, "name its cookie_file, or a password_file with USER:PASSWORD")
+        raise ProfileError(
+            at.line, at.path, "set exactly one of cookie_file and password_file (a file with USER:PASSWORD)"
+        )
     return CoreBackend(f"{scheme}://{join_address(host, port)}", *files)
 
 
@@ -148,5 +160,5 @@ def _file(fields: Fields, key: str) -> Path | None:
         return None
     path = Path(need_text(at, "write a path"))
     if not path.is_absolute():
-        raise ProfileError(at.line, at.path, "is not an absolute path: write it from / on")
+        raise ProfileError(at.line, at.path, "is not an absolute path; start it with /")
     return path

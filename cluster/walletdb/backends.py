@@ -29,18 +29,18 @@ def reach(
     socks: str = "",
     reporter: Reporter = SILENT,
 ) -> Source:
-    """Connect to these backends, which must agree with each other; ChainFault if one cannot be reached."""
+    """Connect to these backends and return a source that requires them to agree. Raise ChainFault if one is down."""
     network, connector = Network(network_name), Connector(socks)
     connects: list[_Connect] = []
     if nodes := nodes_of(
         headers.parent, network, places, connector
-    ):  # one source, as they compare their filters
+    ):  # all P2P nodes form one source, which cross-checks their block filters
         connects.append(lambda file: Nodes(file, network, nodes, connector, reporter))
-    for place in places:
-        if isinstance(place, ElectrumBackend):
-            connects.append(partial(_electrum, network, place, connector, reporter))
-        elif isinstance(place, CoreBackend):
-            connects.append(partial(_core, network, place, connector, reporter))
+    for backend in places:
+        if isinstance(backend, ElectrumBackend):
+            connects.append(partial(_electrum, network, backend, connector, reporter))
+        elif isinstance(backend, CoreBackend):
+            connects.append(partial(_core, network, backend, connector, reporter))
     sources: list[Source] = []
     try:
         for number, connect in enumerate(connects):
@@ -58,16 +58,20 @@ def _opened(file: Path, connect: _Connect) -> Source:
     try:
         return connect(file)
     except DatabaseError as error:
-        raise StateError(f"{file}: {error}; delete it, and it is fetched again") from None
+        raise StateError(
+            f"{file}: {error}; delete the file to download the headers again", code="headers-damaged"
+        ) from None
 
 
 def nodes_of(
     folder: Path, network: Network, places: Sequence[ChainPlace], connector: Connector
 ) -> Sequence[Address] | PublicPeers:
-    """Return the P2P nodes among these backends; if none is named, public ones, which are remembered in `folder`."""
+    """Return the P2P nodes among these backends or, if no backend is given, public peers cached in `folder`."""
     if places:
         try:
-            return [place_of(place.where, network) for place in places if isinstance(place, NodeBackend)]
+            return [
+                place_of(backend.where, network) for backend in places if isinstance(backend, NodeBackend)
+            ]
         except ValueError as error:
             raise ConfigError(f"config.yaml, chain: {error}") from None
     if not SEEDS[network]:
@@ -78,27 +82,27 @@ def nodes_of(
 
 
 def _electrum(
-    network: Network, place: ElectrumBackend, connector: Connector, reporter: Reporter, file: Path
+    network: Network, backend: ElectrumBackend, connector: Connector, reporter: Reporter, file: Path
 ) -> Source:
     from chain.electrum import Electrum
     from chain.wire import TextConnection
 
-    line = TextConnection(
-        place.host, place.port, secure=place.secure, pinned=place.certificate, connector=connector
+    connection = TextConnection(
+        backend.host, backend.port, secure=backend.secure, pinned=backend.certificate, connector=connector
     )
-    return Electrum(file, network, line, reporter)
+    return Electrum(file, network, connection, reporter)
 
 
 def _core(
-    network: Network, place: CoreBackend, connector: Connector, reporter: Reporter, file: Path
+    network: Network, backend: CoreBackend, connector: Connector, reporter: Reporter, file: Path
 ) -> Source:
     from chain.core import Core, Login
 
-    login = Login(cookie=place.cookie_file)
-    if place.password_file is not None:
-        text = read_private(place.password_file, max_bytes=1024).decode("utf-8", errors="replace")
+    login = Login(cookie=backend.cookie_file)
+    if backend.password_file is not None:
+        text = read_private(backend.password_file, max_bytes=1024).decode("utf-8", errors="replace")
         user, colon, password = text.strip().partition(":")
         if not colon:
-            raise ConfigError(f"{place.password_file}: write USER:PASSWORD into it")
+            raise ConfigError(f"{backend.password_file}: the file must contain USER:PASSWORD")
         login = Login(user=user, password=password)
-    return Core(file, network, place.url, login, connector, reporter)
+    return Core(file, network, backend.url, login, connector, reporter)

@@ -1,6 +1,6 @@
-"""The coins and transactions of one wallet, in a file of their own beside the records.
+"""One wallet's UTXOs and transactions, in an SQLite file separate from the record log.
 
-What the chain said can be read again from it; labels and payments cannot, and stand in the same file.
+Chain data can be rebuilt by a rescan. Labels and payments, which share the file, cannot.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ CREATE TEMP VIEW dead AS WITH RECURSIVE dead (txid) AS (
         WHERE t.height IS NULL AND (w.height IS NOT NULL OR w.at_s > t.at_s OR (w.at_s = t.at_s AND w.txid > t.txid))
     UNION SELECT s.by FROM spend s JOIN dead d ON s.txid = d.txid) SELECT txid FROM dead;
 """
-"""Transactions that a confirmed or a newer one has replaced, and all that hangs on them."""
+"""A view of the transactions replaced by a confirmed or newer one, and their descendants."""
 
 _LOOSE = """
 CREATE TEMP VIEW loose AS WITH RECURSIVE loose (txid) AS (
@@ -55,20 +55,20 @@ CREATE TEMP VIEW loose AS WITH RECURSIVE loose (txid) AS (
     UNION SELECT t.txid FROM loose l JOIN spend s ON s.txid = l.txid JOIN tx t ON t.txid = s.by WHERE t.height IS NULL)
     SELECT txid FROM loose;
 """
-"""What others sent and no block has (any more), and all that hangs on it: they can still take it back.
+"""A view of the unconfirmed transactions that others could still double-spend, and their descendants.
 
-Also our own transactions whose coin is gone, such as the reward of a block that is no longer in the chain.
+It includes our own transactions whose input is gone, such as a coinbase output lost in a reorg.
 """
 
-_REMEMBERED = 2_016
-"""So many blocks back a reorganisation is followed; a deeper one reads all anew."""
+_MAX_REORG_DEPTH = 2_016
+"""The number of recent block hashes stored for reorg detection. A deeper reorg triggers a full rescan."""
 
-_MATURE = 100
+_COINBASE_MATURITY = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A coin that can be spent, or soon. `height` is 0 while it is in no block."""
+    """A UTXO of the wallet. `height` is 0 while it is unconfirmed, and `minted` marks a coinbase output."""
 
     coin: Coin
     height: int
@@ -78,13 +78,19 @@ class Held:
 
     @property
     def ripe(self) -> bool:
-        """Whether the network takes it now; what others sent must be in a block first."""
-        return self.confirmations >= (_MATURE if self.minted else 1) or (self.own and not self.minted)
+        """True if the UTXO is spendable now: a mature coinbase output, a confirmed output, or our own
+        unconfirmed one.
+        """
+        return self.confirmations >= (_COINBASE_MATURITY if self.minted else 1) or (
+            self.own and not self.minted
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class Moved:
-    """A transaction in the history: what it changed for this wallet, with its fee where all inputs are ours."""
+    """A history entry. `change_sats` is the net effect on the balance; `fee_sats` is None unless all inputs are
+    ours.
+    """
 
     txid: bytes
     change_sats: int
@@ -94,10 +100,10 @@ class Moved:
 
 
 class WalletDb:
-    """See the module. `wallet` derives the scripts that are looked for."""
+    """The database of one wallet's scripts, UTXOs and transactions. `wallet` derives the scripts to watch."""
 
     def __init__(self, file: Path, wallet: PublicWallet) -> None:
-        """Open or make it; StateError when that cannot be."""
+        """Open or create the database. Raise StateError on failure."""
         self.file, self.wallet = file, wallet
         create_private(file)
         try:
@@ -105,8 +111,10 @@ class WalletDb:
             self._db.execute("PRAGMA trusted_schema = OFF")
             self._db.execute("PRAGMA journal_mode = WAL")
             self._db.execute("PRAGMA synchronous = FULL")
-            if self._one("PRAGMA user_version") > _VERSION:
-                raise StateError(f"{file}: a newer version of this program wrote it; use that one")
+            if self._scalar("PRAGMA user_version") > _VERSION:
+                raise StateError(
+                    f"{file} was written by a newer version of Assent; use that version", code="newer-version"
+                )
             self.lay_out(f"{_TABLES}{_DEAD}{_LOOSE}PRAGMA user_version = {_VERSION};")
         except (OSError, sqlite3.Error) as error:
             raise StateError(f"{file}: cannot be opened ({error})") from None
@@ -114,28 +122,28 @@ class WalletDb:
     @classmethod
     @contextmanager
     def opened(cls, datadir: DataDir, wallet: Wallet) -> Iterator[WalletDb]:
-        """The book of a wallet in a data directory, while the block runs."""
-        book = cls(datadir.coins_file(wallet.wallet_id), wallet.public)
+        """Open a wallet's database in a data directory for the duration of a `with` block."""
+        database = cls(datadir.coins_file(wallet.wallet_id), wallet.public)
         try:
-            yield book
+            yield database
         finally:
-            book.close()
+            database.close()
 
     def close(self) -> None:
-        """Let go of the file; harmless twice."""
+        """Close the database. Closing twice is harmless."""
         self._db.close()
 
     def lay_out(self, tables: str) -> None:
-        """Make tables that are not there yet."""
+        """Run an SQL script that creates any missing tables."""
         self._db.executescript(tables)
 
     def rows(self, query: str, *values: object) -> list[tuple[Any, ...]]:
-        """What a query finds."""
+        """Run a query and return all its rows."""
         return self._db.execute(query, values).fetchall()
 
     @contextmanager
     def writing(self) -> Iterator[sqlite3.Connection]:
-        """All of it is on the disk afterwards, or none."""
+        """Run a `with` block as one atomic, durable database transaction."""
         try:
             self._db.execute("BEGIN IMMEDIATE")
             yield self._db
@@ -146,14 +154,14 @@ class WalletDb:
             if self._db.in_transaction:
                 self._db.execute("ROLLBACK")
 
-    # What is looked for.
+    # Watched scripts.
 
     def watched(self, branch: int) -> int:
-        """How many addresses of a branch are looked for."""
-        return self._one("SELECT count(*) FROM script WHERE branch = ?", branch)
+        """Return the number of watched addresses on a branch."""
+        return self._scalar("SELECT count(*) FROM script WHERE branch = ?", branch)
 
     def watch(self, ends: Sequence[int]) -> None:
-        """Look for the addresses of each branch below these."""
+        """Watch all addresses below `ends[branch]` on each branch."""
         for branch, end in enumerate(ends):
             have = self.watched(branch)
             if have < end:
@@ -179,20 +187,21 @@ class WalletDb:
             for vout, (script, _) in enumerate(seen.pays)
             if (row := db.execute(query, (script,)).fetchone())
         }
-        with suppress(ValueError, TypeError):  # a stored path that is no path
+        with suppress(ValueError, TypeError):  # the stored path is corrupt
             if all(self.wallet.script(path) == seen.pays[vout][0] for vout, path in paths.items()):
                 return paths
         self._repair_scripts(db)
         return self._find_outputs(db, seen)
 
     def scripts(self) -> list[bytes]:
-        """All that is looked for."""
+        """Return all watched scripts."""
         return [script for (script,) in self._db.execute("SELECT script FROM script")]
 
     def prepare_payment(self, next_change: int) -> None:
-        """Give the wallet the stored scripts, so that it need not derive its whole gap to tell a payee from its own.
+        """Pass the stored scripts to the wallet, so that it can recognise its outputs without deriving the
+        whole gap.
 
-        The script of the next change address is checked first: if it were wrong, the change would go unnoticed.
+        The next change script is verified first, because a wrong one would make the change go unnoticed.
         """
         rows = self._db.execute("SELECT branch, place, script FROM script")
         stored = {(branch, index): script for branch, index, script in rows}
@@ -204,28 +213,28 @@ class WalletDb:
                 self._repair_scripts(db)
 
     def next_place(self, branch: int) -> int:
-        """After the last address that was ever paid."""
-        return self._one("SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ?", branch)
+        """Return the index after the last address on the branch that ever received funds."""
+        return self._scalar("SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ?", branch)
 
-    # What the chain says.
+    # Chain updates.
 
     @property
     def height(self) -> int:
-        """Up to which block all is known; -1 when nothing is."""
-        return self._one("SELECT coalesce(max(height), -1) FROM block")
+        """The height up to which blocks were scanned, or -1 if none were."""
+        return self._scalar("SELECT coalesce(max(height), -1) FROM block")
 
     @property
     def first_height(self) -> int:
-        """The block of its first transaction; 0 when it has none."""
-        return self._one("SELECT coalesce(min(height), 0) FROM tx")
+        """The height of the wallet's first confirmed transaction, or 0 if it has none."""
+        return self._scalar("SELECT coalesce(min(height), 0) FROM tx")
 
     def hash_at(self, height: int) -> bytes:
-        """The hash of a block that was read; empty where none is remembered."""
+        """Return the stored hash of a scanned block, or b"" if it is not stored."""
         row = self._db.execute("SELECT hash FROM block WHERE height = ?", (height,)).fetchone()
         return b"" if row is None else bytes(row[0])
 
     def forget_above(self, height: int) -> None:
-        """A reorganisation took these blocks back: what they held waits again, and what they minted is gone."""
+        """Undo the blocks above `height`: their transactions become unconfirmed, and their coinbases are deleted."""
         with self.writing() as db:
             gone = db.execute("SELECT txid FROM tx WHERE height > ? AND minted", (height,)).fetchall()
             _drop(db, [txid for (txid,) in gone])
@@ -233,25 +242,27 @@ class WalletDb:
             db.execute("DELETE FROM block WHERE height > ?", (height,))
 
     def have_read(self, hashes: Sequence[tuple[int, bytes]]) -> None:
-        """All blocks up to the last of these were looked at."""
+        """Record these (height, hash) pairs, marking all blocks up to the last as scanned."""
         with self.writing() as db:
-            db.executemany("INSERT OR REPLACE INTO block VALUES (?, ?)", hashes[-_REMEMBERED:])
-            db.execute("DELETE FROM block WHERE height <= ?", (hashes[-1][0] - _REMEMBERED,))
+            db.executemany("INSERT OR REPLACE INTO block VALUES (?, ?)", hashes[-_MAX_REORG_DEPTH:])
+            db.execute("DELETE FROM block WHERE height <= ?", (hashes[-1][0] - _MAX_REORG_DEPTH,))
 
     def take(self, seen: Iterable[Seen], height: int | None = None, at_s: int | None = None) -> int:
-        """Keep the transactions that touch this wallet; how many did."""
-        taken = 0
+        """Store the transactions that involve this wallet, and return their number."""
+        stored = 0
         with self.writing() as db:
-            for one in seen:
-                taken += self._take(db, one, height, int(time.time()) if at_s is None else at_s)
-        return taken
+            for transaction in seen:
+                stored += self._store_transaction(
+                    db, transaction, height, int(time.time()) if at_s is None else at_s
+                )
+        return stored
 
-    def _take(self, db: sqlite3.Connection, seen: Seen, height: int | None, at_s: int) -> bool:
-        got = [
+    def _store_transaction(self, db: sqlite3.Connection, seen: Seen, height: int | None, at_s: int) -> bool:
+        received = [
             (seen.txid, vout, path.branch, path.index, seen.pays[vout][1])
             for vout, path in self._find_outputs(db, seen).items()
         ]
-        gave = [
+        spent = [
             (point.txid, point.vout, row[0])
             for point in seen.spends
             if (
@@ -260,16 +271,16 @@ class WalletDb:
                 ).fetchone()
             )
         ]
-        if not got and not gave:
+        if not received and not spent:
             return False
-        db.executemany("INSERT OR IGNORE INTO coin VALUES (?, ?, ?, ?, ?)", got)
+        db.executemany("INSERT OR IGNORE INTO coin VALUES (?, ?, ?, ?, ?)", received)
         db.executemany(
-            "INSERT OR IGNORE INTO spend VALUES (?, ?, ?)", [(*one[:2], seen.txid) for one in gave]
+            "INSERT OR IGNORE INTO spend VALUES (?, ?, ?)", [(*prevout[:2], seen.txid) for prevout in spent]
         )
-        if height is None:  # it takes the place of its rivals, whatever this clock says
-            at_s = max(at_s, self._after_rivals(seen.txid))
-        is_own = len(gave) == len(seen.spends)
-        fee = sum(one[2] for one in gave) - sum(sats for _, sats in seen.pays) if is_own else None
+        if height is None:  # order it after conflicting transactions, even if the clock went back
+            at_s = max(at_s, self._after_conflicts(seen.txid))
+        is_own = len(spent) == len(seen.spends)
+        fee = sum(prevout[2] for prevout in spent) - sum(sats for _, sats in seen.pays) if is_own else None
         db.execute(
             "INSERT INTO tx VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (txid) DO UPDATE"
             " SET height = coalesce(excluded.height, height), fee = coalesce(excluded.fee, fee)",
@@ -277,23 +288,23 @@ class WalletDb:
         )
         return True
 
-    def _after_rivals(self, txid: bytes) -> int:
-        """A second later than all that spend the same coins."""
-        return self._one(
+    def _after_conflicts(self, txid: bytes) -> int:
+        """Return a timestamp one second after the newest conflicting transaction, or 0 if there is none."""
+        return self._scalar(
             "SELECT coalesce(max(t.at_s) + 1, 0) FROM spend s JOIN spend o USING (txid, vout)"
             " JOIN tx t ON t.txid = o.by WHERE s.by = ? AND o.by <> s.by",
             txid,
         )
 
     def drop(self, txid: bytes) -> None:
-        """The network never took this transaction."""
+        """Delete a transaction that the network never accepted."""
         with self.writing() as db:
             _drop(db, [txid])
 
-    # What a person asks.
+    # Queries.
 
     def coins(self) -> list[Held]:
-        """Every coin that nothing has spent, the oldest first."""
+        """Return all UTXOs, oldest first."""
         tip = self.height
         rows = self._db.execute(
             "SELECT c.txid, c.vout, c.branch, c.place, c.sats, coalesce(t.height, 0), t.minted,"
@@ -304,29 +315,29 @@ class WalletDb:
         )
         return [
             Held(
-                Coin(OutPoint(txid, vout), sats, WalletPath(branch, place)),
+                Coin(OutPoint(txid, vout), sats, WalletPath(branch, index)),
                 height,
                 max(0, tip - height + 1) if height else 0,
                 bool(minted),
                 bool(own),
             )
-            for txid, vout, branch, place, sats, height, minted, own in rows
+            for txid, vout, branch, index, sats, height, minted, own in rows
         ]
 
     def totals(self) -> tuple[int, int]:
-        """What can be spent now, and what waits for the chain; the same coins, counted where they lie."""
+        """Return the spendable and the pending (unconfirmed or immature) balance in satoshis, summed in SQL."""
         [(ready, held)] = self.rows(
             "SELECT coalesce(sum(CASE WHEN CASE WHEN t.height IS NULL THEN NOT t.minted AND t.txid NOT IN loose"
             "  ELSE t.height <= ? - CASE WHEN t.minted THEN ? ELSE 0 END END THEN c.sats END), 0),"
             " coalesce(sum(c.sats), 0)"
             " FROM coin c JOIN tx t USING (txid) WHERE c.txid NOT IN dead AND NOT EXISTS"
             " (SELECT 1 FROM spend s WHERE s.txid = c.txid AND s.vout = c.vout AND s.by NOT IN dead)",
-            *(self.height, _MATURE - 1),
+            *(self.height, _COINBASE_MATURITY - 1),
         )
         return ready, held - ready
 
     def history(self) -> list[Moved]:
-        """Every transaction that stands, the oldest first, those in no block last."""
+        """Return all transactions that were not replaced, oldest first and unconfirmed last."""
         rows = self._db.execute(
             "SELECT t.txid, coalesce(t.height, 0), t.at_s,"
             " (SELECT coalesce(sum(sats), 0) FROM coin WHERE txid = t.txid),"
@@ -334,29 +345,32 @@ class WalletDb:
             "  WHERE s.by = t.txid), t.fee"
             " FROM tx t WHERE t.txid NOT IN dead ORDER BY t.height IS NULL, t.height, t.at_s, t.txid"
         )
-        return [Moved(txid, got - gave, fee, height, at_s) for txid, height, at_s, got, gave, fee in rows]
+        return [
+            Moved(txid, received - spent, fee, height, at_s)
+            for txid, height, at_s, received, spent, fee in rows
+        ]
 
     def raw(self, txid: bytes) -> bytes | None:
-        """A transaction of this wallet, whole; None when it is none."""
+        """Return a serialised wallet transaction, or None if the txid is unknown."""
         row = self._db.execute("SELECT raw FROM tx WHERE txid = ?", (txid,)).fetchone()
         return None if row is None else bytes(row[0])
 
     def coin(self, point: OutPoint) -> Coin | None:
-        """A coin that this wallet has or had."""
+        """Return the wallet's coin at this outpoint, spent or not, or None."""
         query = "SELECT sats, branch, place FROM coin WHERE txid = ? AND vout = ?"
         row = self._db.execute(query, (point.txid, point.vout)).fetchone()
         return None if row is None else Coin(point, row[0], WalletPath(row[1], row[2]))
 
     def own_change(self, txid: bytes) -> set[int]:
-        """Which outputs of a transaction are the wallet's own change."""
+        """Return the indexes of a transaction's outputs that pay the wallet's change branch."""
         return {vout for (vout,) in self.rows("SELECT vout FROM coin WHERE txid = ? AND branch = 1", txid)}
 
     def own_outputs(self, txid: bytes) -> set[int]:
-        """Which outputs of a transaction are the wallet's own."""
+        """Return the indexes of a transaction's outputs that pay this wallet."""
         return {vout for (vout,) in self.rows("SELECT vout FROM coin WHERE txid = ?", txid)}
 
     def spenders_above(self, height: int) -> list[bytes]:
-        """The transactions in later blocks that spend coins of this wallet."""
+        """Return the txids confirmed above `height` that spend this wallet's coins."""
         query = (
             "SELECT txid FROM tx WHERE height > ? AND EXISTS (SELECT 1 FROM spend WHERE by = tx.txid)"
             " ORDER BY height, txid"
@@ -364,23 +378,25 @@ class WalletDb:
         return [txid for (txid,) in self.rows(query, height)]
 
     def hanging_on(self, txid: bytes) -> set[bytes]:
-        """This transaction, and all that are there only if it is."""
+        """Return `txid` and the txids of all its descendants."""
         query = (
             "WITH RECURSIVE after (txid) AS (SELECT ? UNION SELECT s.by FROM spend s JOIN after a ON s.txid = a.txid)"
             " SELECT txid FROM after"
         )
-        return {found for (found,) in self.rows(query, txid)}
+        return {descendant for (descendant,) in self.rows(query, txid)}
 
     def spenders(self, points: Iterable[OutPoint]) -> dict[bytes, bool]:
-        """The standing transactions that spend one of these coins, and whether they are in a block."""
+        """Map each unreplaced transaction that spends one of these outpoints to True if it is confirmed."""
         query = (
             "SELECT t.txid, t.height IS NOT NULL FROM spend s JOIN tx t ON t.txid = s.by"
             " WHERE s.txid = ? AND s.vout = ? AND t.txid NOT IN dead"
         )
-        return {txid: bool(mined) for one in points for txid, mined in self.rows(query, one.txid, one.vout)}
+        return {
+            txid: bool(mined) for point in points for txid, mined in self.rows(query, point.txid, point.vout)
+        }
 
     def state(self, txid: bytes) -> OnChain:
-        """How a transaction stands."""
+        """Return the chain state of a transaction."""
         row = self._db.execute("SELECT height FROM tx WHERE txid = ?", (txid,)).fetchone()
         if row is None:
             return OnChain.UNKNOWN
@@ -389,7 +405,7 @@ class WalletDb:
         dead = self._db.execute("SELECT 1 FROM dead WHERE txid = ?", (txid,)).fetchone()
         return OnChain.WAITING if dead is None else OnChain.REPLACED
 
-    def _one(self, query: str, *values: object) -> int:
+    def _scalar(self, query: str, *values: object) -> int:
         return int(self._db.execute(query, values).fetchone()[0])
 
 

@@ -1,4 +1,4 @@
-"""What happened to a wallet, as a numbered list that never changes: readers go on where they stopped."""
+"""An append-only, numbered log of wallet events, from which readers resume with a cursor."""
 
 from __future__ import annotations
 
@@ -23,48 +23,50 @@ _UNDONE = """
 SELECT txid FROM told WHERE depth = ? AND NOT EXISTS
     (SELECT 1 FROM tx WHERE tx.txid = told.txid AND height IS NOT NULL) ORDER BY txid
 """
-"""One that a reorganisation only moved to a later block has not gone."""
+"""Finds reported transactions that are no longer confirmed. One that a reorg only moved to a later block is not
+undone.
+"""
 
 
 class Events:
-    """The events of one wallet, once they have so many confirmations; each such depth has a list of its own."""
+    """A wallet's events at `depth` confirmations. Each depth has its own log."""
 
     def __init__(self, book: WalletDb, depth: int) -> None:
-        self._book, self._depth = book, depth
+        self._database, self._depth = book, depth
         book.lay_out(_TABLES)
 
     def gather(self, height: int) -> None:
-        """Write down what is new, once the book has read all blocks up to this height; else nothing."""
-        with self._book.writing() as db:
-            if self._book.height != height:  # another command reads blocks again, and has not come to the end
+        """Append the new events. Do nothing unless the database is scanned exactly up to `height`."""
+        with self._database.writing() as db:
+            if self._database.height != height:  # another command is in the middle of a rescan
                 return
             gone = db.execute(_UNDONE, (self._depth,)).fetchall()
             for (txid,) in gone:
                 db.execute("DELETE FROM told WHERE depth = ? AND txid = ?", (self._depth, txid))
-                self._tell(db, {"event": "undone", "txid": txid[::-1].hex()})
+                self._append(db, {"event": "undone", "txid": txid[::-1].hex()})
             for txid, at, at_s, fee in db.execute(_NEW, (self._depth, height - self._depth + 1)).fetchall():
                 db.execute("INSERT INTO told VALUES (?, ?)", (self._depth, txid))
-                for facts in self._of(db, txid, fee):
-                    self._tell(db, {**facts, "txid": txid[::-1].hex(), "height": at, "time": at_s})
+                for facts in self._events_of(db, txid, fee):
+                    self._append(db, {**facts, "txid": txid[::-1].hex(), "height": at, "time": at_s})
 
-    def _of(self, db: Connection, txid: bytes, fee: int | None) -> Iterator[dict[str, object]]:
-        """What a transaction did: each coin that came, and what left."""
+    def _events_of(self, db: Connection, txid: bytes, fee: int | None) -> Iterator[dict[str, object]]:
+        """Yield a transaction's events: one per received output, and one for the amount sent."""
         query = "SELECT vout, place, sats FROM coin WHERE txid = ? AND branch = 0 ORDER BY vout"
-        for vout, place, sats in db.execute(query, (txid,)).fetchall():
-            yield {"event": "received", "index": vout, "address_index": place, "sats": sats}
+        for vout, index, sats in db.execute(query, (txid,)).fetchall():
+            yield {"event": "received", "index": vout, "address_index": index, "sats": sats}
         query = (
             "SELECT sum(c.sats) - (SELECT coalesce(sum(sats), 0) FROM coin WHERE txid = ?1)"
             " FROM spend s JOIN coin c ON c.txid = s.txid AND c.vout = s.vout WHERE s.by = ?1"
         )
-        [(left,)] = db.execute(query, (txid,)).fetchall()
-        if left is not None:
-            yield {"event": "sent", "sats": left, "fee_sats": fee}
+        [(sent_sats,)] = db.execute(query, (txid,)).fetchall()
+        if sent_sats is not None:
+            yield {"event": "sent", "sats": sent_sats, "fee_sats": fee}
 
-    def _tell(self, db: Connection, facts: dict[str, object]) -> None:
+    def _append(self, db: Connection, facts: dict[str, object]) -> None:
         db.execute("INSERT INTO event (depth, facts) VALUES (?, ?)", (self._depth, json.dumps(facts)))
 
     def after(self, cursor: int) -> Iterator[tuple[int, dict[str, object]]]:
-        """Those with a higher number, in order."""
+        """Yield (number, event) for each event after `cursor`, in order."""
         query = "SELECT number, facts FROM event WHERE depth = ? AND number > ? ORDER BY number"
-        for number, facts in self._book.rows(query, self._depth, cursor):
+        for number, facts in self._database.rows(query, self._depth, cursor):
             yield number, json.loads(facts)

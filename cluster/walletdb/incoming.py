@@ -1,4 +1,4 @@
-"""Payments to a wallet that a Bitcoin node announces. They are shown and never booked: only a block proves one."""
+"""Unconfirmed incoming payments that a Bitcoin node announces. They are unproven, so they are shown but not stored."""
 
 from __future__ import annotations
 
@@ -15,42 +15,45 @@ from cluster.walletdb.states import OnChain
 
 
 class Coming:
-    """Listens for one wallet, and dials again after a fault; `trouble` says why nothing is heard."""
+    """Listens for a wallet's unconfirmed payments, reconnecting after a failure. `trouble` holds the last error."""
 
     def __init__(self, book: WalletDb, places: Sequence[ChainPlace], socks: str) -> None:
-        """ConfigError where only servers are named."""
-        if places and not any(isinstance(one, NodeBackend) for one in places):
+        """Raise ConfigError if backends are configured but none is a P2P node."""
+        if places and not any(isinstance(backend, NodeBackend) for backend in places):
             raise ConfigError(
                 "only a Bitcoin node announces payments: add its HOST:PORT to `chain` in config.yaml"
             )
-        self._book, self._places, self._connector = book, places, Connector(socks)
-        self._line: Announcements | None = None
+        self._database, self._backends, self._connector = book, places, Connector(socks)
+        self._announcements: Announcements | None = None
         self.trouble = ""
 
     def events(self) -> list[dict[str, object]]:
-        """Each coin that was announced since the last call."""
-        found: list[dict[str, object]] = []
-        network, query = self._book.wallet.network, "SELECT place FROM script WHERE script = ? AND branch = 0"
+        """Return an event for each output to this wallet that was announced since the last call."""
+        events: list[dict[str, object]] = []
+        network, query = (
+            self._database.wallet.network,
+            "SELECT place FROM script WHERE script = ? AND branch = 0",
+        )
         try:
-            if self._line is None:
-                nodes = nodes_of(self._book.file.parent, network, self._places, self._connector)
-                self._line = Announcements(network, nodes, self._connector)
-            for seen in self._line.heard():
+            if self._announcements is None:
+                nodes = nodes_of(self._database.file.parent, network, self._backends, self._connector)
+                self._announcements = Announcements(network, nodes, self._connector)
+            for seen in self._announcements.heard():
                 txid = seen.txid[::-1].hex()
-                found += [
-                    {"event": "announced", "index": vout, "address_index": place, "sats": sats, "txid": txid}
+                events += [
+                    {"event": "announced", "index": vout, "address_index": index, "sats": sats, "txid": txid}
                     for vout, (script, sats) in enumerate(seen.pays)
-                    for (place,) in self._book.rows(query, script)
-                    if self._book.state(seen.txid) is not OnChain.CONFIRMED
+                    for (index,) in self._database.rows(query, script)
+                    if self._database.state(seen.txid) is not OnChain.CONFIRMED
                 ]
             self.trouble = ""
         except ChainFault as fault:
             self.close()
             self.trouble = str(fault)
-        return found
+        return events
 
     def close(self) -> None:
-        """Hang up; harmless twice."""
-        if self._line is not None:
-            self._line.close()
-            self._line = None
+        """Close the connection. Closing twice is harmless."""
+        if self._announcements is not None:
+            self._announcements.close()
+            self._announcements = None

@@ -1,4 +1,4 @@
-"""What people call addresses, coins and transactions, in the form that wallets share (BIP 329)."""
+"""Labels for addresses, coins and transactions, with BIP 329 import and export."""
 
 from __future__ import annotations
 
@@ -17,72 +17,76 @@ INSERT INTO label VALUES (?, ?, ?, ?) ON CONFLICT (kind, ref) DO UPDATE SET
     label = CASE WHEN excluded.label = '' AND excluded.spendable IS NOT NULL THEN label ELSE excluded.label END,
     spendable = coalesce(excluded.spendable, spendable);
 """
-"""A name freezes and thaws nothing, and the other way round."""
+"""Setting a label leaves `spendable` unchanged, and setting `spendable` leaves the label unchanged."""
 
 KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
-"""What BIP 329 lets one label."""
+"""The record types of BIP 329."""
 
-_LONGEST = 255
+_MAX_LABEL_CHARS = 255
 
 
 class Labels:
-    """The labels of one wallet, in its book's file."""
+    """The labels of one wallet, stored in its database."""
 
     def __init__(self, book: WalletDb) -> None:
-        self._book = book
+        self._database = book
         book.lay_out(_TABLES)
 
     def put(self, kind: str, ref: str, label: str, *, spendable: bool | None = None) -> None:
-        """Name something, or say whether it may be spent; an empty name takes the name back."""
-        self._keep([(kind, ref, label, spendable)])
+        """Set an item's label or its `spendable` flag. An empty label without the flag removes the label."""
+        self._store([(kind, ref, label, spendable)])
 
-    def _keep(self, found: Iterable[tuple[str, str, str, bool | None]]) -> None:
-        with self._book.writing() as db:
-            db.executemany(_PUT, found)
+    def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
+        with self._database.writing() as db:
+            db.executemany(_PUT, rows)
             db.execute("DELETE FROM label WHERE label = '' AND spendable IS NULL")
 
     def of(self, kind: str) -> dict[str, str]:
-        """All labels of a kind, by what they name."""
-        return dict(self._book.rows("SELECT ref, label FROM label WHERE kind = ?", kind))
+        """Return the labels of one record type, by the reference that they label."""
+        return dict(self._database.rows("SELECT ref, label FROM label WHERE kind = ?", kind))
 
     def addresses_named(self, name: str) -> list[str]:
-        """The addresses of this name."""
+        """Return the addresses that have this label."""
         return [
-            ref for (ref,) in self._book.rows("SELECT ref FROM label WHERE kind = 'addr' AND label = ?", name)
+            ref
+            for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'addr' AND label = ?", name)
         ]
 
     def frozen(self) -> set[str]:
-        """The coins (`TXID:INDEX`) that somebody said are not to be spent."""
+        """Return the outpoints (`TXID:INDEX`) that are marked as not spendable."""
         return {
-            ref for (ref,) in self._book.rows("SELECT ref FROM label WHERE kind = 'output' AND spendable = 0")
+            ref
+            for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'output' AND spendable = 0")
         }
 
     def lines(self) -> Iterator[str]:
-        """As BIP 329 writes them, one JSON object a line."""
-        for kind, ref, label, spendable in self._book.rows("SELECT * FROM label ORDER BY kind, ref"):
-            found = {"type": kind, "ref": ref, "label": label}
-            yield json.dumps(found if spendable is None else {**found, "spendable": bool(spendable)})
+        """Yield all labels in BIP 329 format, one JSON object per line."""
+        for kind, ref, label, spendable in self._database.rows("SELECT * FROM label ORDER BY kind, ref"):
+            entry = {"type": kind, "ref": ref, "label": label}
+            yield json.dumps(entry if spendable is None else {**entry, "spendable": bool(spendable)})
 
     def take(self, lines: Iterable[str]) -> tuple[int, int]:
-        """Take those of another wallet; how many were taken, and how many lines were not.
+        """Import BIP 329 lines, and return the numbers of imported and skipped lines.
 
-        An address that has a name keeps it: people pay by these.
+        An address's existing label is never overwritten, because users pay to addresses by label.
         """
-        named, good_ones, skipped = self.of("addr"), [], 0
+        named, valid_rows, skipped = self.of("addr"), [], 0
         for line in lines:
             if not line.strip():
                 continue
             try:
-                found = json.loads(line)
-                kind, ref, label = found["type"], found["ref"], found.get("label") or ""
-                spendable = found.get("spendable")
-                good = kind in KINDS and isinstance(ref, str) and isinstance(label, str)
-                good = good and spendable in {None, True, False} and not (kind == "addr" and named.get(ref))
-                f"{ref}{label}".encode()  # JSON can hold what is not text
+                entry = json.loads(line)
+                kind, ref, label = entry["type"], entry["ref"], entry.get("label") or ""
+                spendable = entry.get("spendable")
+                is_valid = kind in KINDS and isinstance(ref, str) and isinstance(label, str)
+                is_valid = (
+                    is_valid and spendable in {None, True, False} and not (kind == "addr" and named.get(ref))
+                )
+                f"{ref}{label}".encode()  # JSON strings can contain lone surrogates
             except (ValueError, KeyError, TypeError, RecursionError):
-                good = False
-            if good:
-                good_ones.append((kind, ref, label[:_LONGEST], spendable))
-            skipped += not good
-        self._keep(good_ones)
-        return len(good_ones), skipped
+                is_valid = False
+            if is_valid:
+                valid_rows.append((kind, ref, label[:_MAX_LABEL_CHARS], spendable))
+            skipped += not is_valid
+        self._store(valid_rows)
+        return len(valid_rows), skipped

@@ -1,7 +1,7 @@
-"""What a payment is meant to do. Two commands with equal intentions make the same payment.
+"""Payment keys, which identify what a payment does. Two commands with equal keys make the same payment.
 
-The wallet's database stores an intention as text: `KIND [TERM ...] [leaf:NAME]`. Only this module looks into that
-text. A leaf's name is chosen by the user, so nothing may be searched for in it.
+The wallet database stores a key as the text `KIND [TERM ...] [leaf:NAME]`, which only this module parses. The
+user chooses the leaf name, so never search the text for a substring.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _LEAF, _ALL = " leaf:", "all"
 
 
 class Purpose(StrEnum):
-    """The kind of a payment. A bump keeps the intention of what it replaces; BUMP is for when that is unknown."""
+    """The kind of a payment. A fee bump inherits the key of the payment that it replaces, or uses BUMP if unknown."""
 
     PAY = "pay"
     INVOICE = "invoice"
@@ -30,9 +30,9 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PaymentKey:
-    """A payment's purpose, and the recovery leaf by which it spends ("" for the ordinary way).
+    """A payment's purpose, its terms, and the recovery leaf that it spends by ("" for the main route).
 
-    `terms` are `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the txid that is replaced.
+    `terms` holds `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the replaced txid.
     """
 
     purpose: Purpose
@@ -41,18 +41,18 @@ class PaymentKey:
 
     @classmethod
     def to_pay(cls, payments: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> PaymentKey:
-        """Describe a payment by who gets how much."""
+        """Return the key of an on-chain payment, made of its output scripts and amounts."""
         terms = (f"{paid.script.hex()}:{_ALL if everything else paid.amount_sats}" for paid in payments)
         return cls(Purpose.PAY, tuple(sorted(terms)), leaf)
 
     @classmethod
     def to_pay_invoice(cls, invoice: Invoice) -> PaymentKey:
-        """Describe the payment of an invoice, whichever provider is asked."""
+        """Return the key of an invoice payment, which is the same for every swap provider."""
         return cls(Purpose.INVOICE, (invoice.payment_hash.hex(),))
 
     @classmethod
     def parse(cls, stored: str) -> PaymentKey:
-        """Read the stored text; StateError for a kind that this release does not know."""
+        """Parse a stored key. Raise StateError if this release does not know its kind."""
         head, _, leaf = stored.partition(_LEAF)
         kind, *terms = head.split(" ")
         try:
@@ -60,12 +60,13 @@ class PaymentKey:
         except ValueError:
             raise StateError(
                 f"the wallet's database has a payment of unknown kind '{one_line(kind[:40])}'; "
-                "use the release that wrote it"
+                "use the release that wrote it",
+                code="newer-version",
             ) from None
 
     @property
     def sweeps(self) -> bool:
-        """Whether its one payee gets all that the coins hold, less the fee."""
+        """True if a single payee receives the whole value of the inputs, less the fee."""
         return self.purpose is Purpose.PAY and [term.partition(":")[2] for term in self.terms] == [_ALL]
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Payments that were begun: on the disk before a node sees them, so that none is made twice."""
+"""Pending payments. Each is stored before any node sees it, so that it cannot be paid twice."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CREATE TABLE IF NOT EXISTS followed (number INTEGER PRIMARY KEY) STRICT;
 
 
 class State(StrEnum):
-    """How far a payment is, in the words that people and scripts read."""
+    """The state of a payment. The values appear in output that scripts parse."""
 
     ASKED = "asked"
     SIGNED = "signed"
@@ -38,36 +38,36 @@ class State(StrEnum):
 
 
 NEVER_SENT = "no backend has been given it"
-"""The `why` of a signed payment that has certainly not left this machine. Any other may be on the network."""
+"""The stored `why` of a signed payment that never left this machine. With any other, it may have been broadcast."""
 
 ASKED_FOR_S = 24 * 3600
-"""So long the nodes may answer a request, and no other payment takes its coins."""
+"""How long the nodes have to answer a request, and so how long its coins stay reserved."""
 
 ROUND_TRIP_S = ROUND_TRIP_MS // 1000
-"""The same where an offline device is to sign."""
+"""How long coins stay reserved for a request that an air-gapped signer must sign."""
 
 
 def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
-    """Return the stored intention of a payment on the chain."""
+    """Return the payment key of an on-chain payment, as stored text."""
     return str(PaymentKey.to_pay(paid, everything=everything, leaf=leaf))
 
 
 def meant_by(invoice: Invoice) -> str:
-    """Return the stored intention of the payment of an invoice."""
+    """Return the payment key of an invoice payment, as stored text."""
     return str(PaymentKey.to_pay_invoice(invoice))
 
 
-def leaf_of(meant: str) -> str:
-    """Return the recovery leaf of a stored intention; empty for the ordinary way."""
-    return PaymentKey.parse(meant).leaf
+def leaf_of(payment_key: str) -> str:
+    """Return the recovery leaf in a stored payment key, or "" for the main route."""
+    return PaymentKey.parse(payment_key).leaf
 
 
 @dataclass(frozen=True, slots=True)
 class PendingPayment:
-    """One payment: what was meant, the PSBT that the nodes are asked to sign, and its transaction's id.
+    """A stored payment: its payment key, the PSBT for the nodes to sign, and its txid.
 
-    `replaces` is the transaction whose place it takes; empty for a first one. `intention` is the stored text, to be
-    used as a key only; `meant` is what it says.
+    `replaces` is the txid that it replaces, or empty. `payment_key` is the stored text, for lookups only; use
+    `meant` to inspect it.
     """
 
     number: int
@@ -81,18 +81,18 @@ class PendingPayment:
 
     @property
     def meant(self) -> PaymentKey:
-        """Its intention, parsed."""
+        """The parsed payment key."""
         return PaymentKey.parse(self.payment_key)
 
     @property
     def leaf(self) -> str:
-        """The recovery leaf by which it spends; empty for the ordinary way."""
+        """The recovery leaf that the payment spends by, or "" for the main route."""
         return self.meant.leaf
 
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """A payment that was typed on another device, so that no command here waits for it."""
+    """A payment that was entered on another device, such as a phone, so no local command is waiting for it."""
 
     begun: PendingPayment
     device: str
@@ -101,19 +101,22 @@ class Typed:
 
 
 class Payments:
-    """The payments of one wallet, in its book's file."""
+    """The payments of one wallet, stored in its database."""
 
     def __init__(self, book: WalletDb) -> None:
-        self._book, self._looked_at = book, 0
+        self._database, self._looked_at = book, 0
         book.lay_out(_TABLES)
 
     def begin(
         self, payment_key: str, psbt: bytes, txid: bytes, coins: Iterable[OutPoint], *, replaces: bytes = b""
     ) -> PendingPayment:
-        """Write one down before anybody is asked; StateError when another command did since this one looked."""
-        with self._book.writing() as db:
+        """Store a new payment. Raise StateError if another was stored since the last `open` or `replacing` call."""
+        with self._database.writing() as db:
             if self._newest() != self._looked_at:
-                raise StateError("another command began a payment at the same time: give this one again")
+                raise StateError(
+                    "another payment started at the same time; run this command again",
+                    code="concurrent-payment",
+                )
             return self._write(
                 db,
                 PendingPayment(0, payment_key, int(time.time()), psbt, txid, replaces, State.ASKED, ""),
@@ -121,8 +124,8 @@ class Payments:
             )
 
     def store(self, earlier: Iterable[tuple[str, bytes, bytes, Iterable[OutPoint]]]) -> None:
-        """Earlier tries (intention, PSBT, txid, coins) of which this file knows nothing; it has no payment yet."""
-        with self._book.writing() as db:
+        """Restore earlier attempts (payment key, PSBT, txid, coins) as failed payments, if no payment is stored yet."""
+        with self._database.writing() as db:
             for payment_key, psbt, txid, coins in earlier if self.is_empty else ():
                 self._write(
                     db,
@@ -132,167 +135,185 @@ class Payments:
 
     @property
     def is_empty(self) -> bool:
-        """Whether no payment was ever begun here, or the file was lost since."""
+        """True if no payment is stored, because none was started here or the database was lost."""
         return self._newest() == 0
 
     @staticmethod
-    def _write(db: Connection, one: PendingPayment, coins: Iterable[OutPoint]) -> PendingPayment:
-        row = (one.payment_key, one.made_s, one.psbt, one.txid, one.replaces, one.state.value, one.why)
+    def _write(db: Connection, payment: PendingPayment, coins: Iterable[OutPoint]) -> PendingPayment:
+        row = (
+            payment.payment_key,
+            payment.made_s,
+            payment.psbt,
+            payment.txid,
+            payment.replaces,
+            payment.state.value,
+            payment.why,
+        )
         number = int(db.execute("INSERT INTO payment VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", row).lastrowid or 0)
         db.executemany("INSERT INTO promised VALUES (?, ?, ?)", [(c.txid, c.vout, number) for c in coins])
-        return replace(one, number=number)
+        return replace(payment, number=number)
 
     def move(self, number: int, state: State, why: str = "") -> None:
-        """How far it has come, and since when."""
-        with self._book.writing() as db:
+        """Set a payment's state and reason, and update its timestamp."""
+        with self._database.writing() as db:
             db.execute(
                 "UPDATE payment SET state = ?, why = ?, made_s = ? WHERE number = ?",
                 (state.value, why, int(time.time()), number),
             )
 
     def open(self, payment_key: str) -> PendingPayment | None:
-        """The payment of this intention that has not ended, if there is one.
+        """Return the unfinished payment with this key, or None.
 
-        The chain has the last word: a node may refuse a transaction and pass it on, and a miner may take the one that
-        was replaced.
+        The chain overrides the stored state: a node may reject a transaction yet relay it, and a miner may
+        confirm a transaction that was replaced.
         """
         self._looked_at = self._newest()
-        return next(filter(self._is_alive, self._unended(payment_key)), None)
+        return next(filter(self._is_alive, self._unconfirmed(payment_key)), None)
 
-    def _is_alive(self, one: PendingPayment) -> bool:
-        """Whether it stands on the chain, or may still be asked for: nothing else has taken its coins."""
-        stands = self._book.state(one.txid)
-        if stands is OnChain.CONFIRMED:  # until its command has said so
-            return self.has_command(one)
-        if stands is not OnChain.UNKNOWN:
-            return stands is not OnChain.REPLACED
-        taken = self._book.spenders(self._coins(one))
-        return one.state is State.ASKED and taken in ({}, {one.replaces: False})
+    def _is_alive(self, payment: PendingPayment) -> bool:
+        """Return True if the payment is broadcast and not replaced, or still awaits signatures with its coins
+        unspent.
+        """
+        chain_state = self._database.state(payment.txid)
+        if chain_state is OnChain.CONFIRMED:  # stays open until its command has reported the confirmation
+            return self.has_command(payment)
+        if chain_state is not OnChain.UNKNOWN:
+            return chain_state is not OnChain.REPLACED
+        conflicts = self._database.spenders(self._coins(payment))
+        return payment.state is State.ASKED and conflicts in ({}, {payment.replaces: False})
 
     def shared(self, payment_key: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
-        """For each try of this intention that ended and may yet be mined: those of the coins that it would take away.
+        """Return, for each earlier attempt with this key that could still confirm, the `coins` that it would
+        invalidate.
 
-        A payment that spends one of them pays once, whichever transaction is mined.
+        A new payment that spends a coin from each set conflicts with every attempt, so the payee is paid only
+        once.
         """
-        found, held = [], set(coins)
-        for one in self._unended(payment_key):
-            spent = self._coins(one)
-            rivals = self._book.spenders(spent)
-            if not any(rivals.values()):
-                after = set[bytes]().union(*map(self._book.hanging_on, rivals))
-                found.append({coin for coin in held if coin in spent or coin.txid in after})
-        return found
+        conflict_sets, held = [], set(coins)
+        for attempt in self._unconfirmed(payment_key):
+            spent = self._coins(attempt)
+            conflicts = self._database.spenders(spent)
+            if not any(conflicts.values()):
+                descendants = set[bytes]().union(*map(self._database.hanging_on, conflicts))
+                conflict_sets.append({coin for coin in held if coin in spent or coin.txid in descendants})
+        return conflict_sets
 
-    def note_offline(self, begun: PendingPayment) -> None:
-        """An offline device is to sign it, which may take days."""
-        with self._book.writing() as db:
-            db.execute("INSERT OR IGNORE INTO offline VALUES (?)", (begun.number,))
+    def note_offline(self, payment: PendingPayment) -> None:
+        """Record that an air-gapped signer must sign the payment, which may take days."""
+        with self._database.writing() as db:
+            db.execute("INSERT OR IGNORE INTO offline VALUES (?)", (payment.number,))
 
-    def is_offline(self, begun: PendingPayment) -> bool:
-        """Whether that was noted."""
-        return bool(self._book.rows("SELECT 1 FROM offline WHERE number = ?", begun.number))
+    def is_offline(self, payment: PendingPayment) -> bool:
+        """Return True if the payment was marked with `note_offline`."""
+        return bool(self._database.rows("SELECT 1 FROM offline WHERE number = ?", payment.number))
 
-    def note_typed(self, begun: PendingPayment, device: str, sats: int) -> None:
-        """This device wants the payment made."""
-        with self._book.writing() as db:
+    def note_typed(self, payment: PendingPayment, device: str, sats: int) -> None:
+        """Record that the payment was entered on another device."""
+        with self._database.writing() as db:
             db.execute(
-                "REPLACE INTO typed VALUES (?, ?, ?, ?)", (begun.number, device, sats, int(time.time()))
+                "REPLACE INTO typed VALUES (?, ?, ?, ?)", (payment.number, device, sats, int(time.time()))
             )
 
-    def note_followed(self, begun: PendingPayment) -> None:
-        """A command goes on with this payment. It may be given again, and must then find the same one."""
-        with self._book.writing() as db:
-            db.execute("REPLACE INTO followed VALUES (?)", (begun.number,))
+    def note_followed(self, payment: PendingPayment) -> None:
+        """Record that a local command resumed the payment, so that rerunning the command finds the same payment."""
+        with self._database.writing() as db:
+            db.execute("REPLACE INTO followed VALUES (?)", (payment.number,))
 
-    def has_command(self, begun: PendingPayment) -> bool:
-        """Whether a command here began it or went on with it."""
+    def has_command(self, payment: PendingPayment) -> bool:
+        """Return True if a local command started or resumed the payment."""
         query = "SELECT 1 FROM typed WHERE number = ? AND number NOT IN followed"
-        return not self._book.rows(query, begun.number)
+        return not self._database.rows(query, payment.number)
 
     def typed(self) -> list[Typed]:
-        """What other devices asked for and is not known to be in a block, the newest first."""
+        """Return the payments entered on other devices that are not known to be confirmed, newest first."""
         query = "SELECT t.* FROM typed t JOIN payment USING (number) WHERE state <> ? ORDER BY number DESC"
         return [
-            Typed(next(self._those("SELECT * FROM payment WHERE number = ?", number)), *rest)
-            for number, *rest in self._book.rows(query, State.CONFIRMED.value)
+            Typed(next(self._select("SELECT * FROM payment WHERE number = ?", number)), *rest)
+            for number, *rest in self._database.rows(query, State.CONFIRMED.value)
         ]
 
     def last_paid_s(self, payment_key: str) -> int:
-        """When a payment of this intention was last made that is in a block; 0 if none was."""
+        """Return the Unix time of the latest confirmed payment with this key, or 0 if there is none."""
         query = "SELECT max(t.at_s) FROM payment JOIN tx t USING (txid) WHERE intention = ? AND height IS NOT NULL"
-        return int(self._book.rows(query, payment_key)[0][0] or 0)
+        return int(self._database.rows(query, payment_key)[0][0] or 0)
 
     @property
     def looked_at(self) -> int:
-        """The number of the newest payment when `open` was last asked: what was decided then rests on it."""
+        """The number of the newest payment at the last `open` or `replacing` call, for detecting concurrent
+        payments.
+        """
         return self._looked_at
 
     def unfinished(self) -> list[PendingPayment]:
-        """Those that the network has not got yet, and that can still be made; the oldest first.
+        """Return the payments that are not yet broadcast and can still be completed, oldest first.
 
-        One that its owner began to cancel is left out: only its own command may still send it.
+        A payment that the user started to cancel is excluded, as only its own command may still broadcast it.
         """
         query = (
             "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > iif(number IN offline, ?, ?))"
         )
-        found = self._those(query + " ORDER BY number", State.SIGNED.value, *_being_asked())
-        replacements = self._book.rows("SELECT replaces, intention FROM payment WHERE replaces <> x''")
+        candidates = self._select(query + " ORDER BY number", State.SIGNED.value, *_live_request_params())
+        replacements = self._database.rows("SELECT replaces, intention FROM payment WHERE replaces <> x''")
         cancelled = {txid for txid, text in replacements if PaymentKey.parse(text).purpose is Purpose.CANCEL}
-        wanted = (one for one in found if one.txid not in cancelled)
+        wanted = (payment for payment in candidates if payment.txid not in cancelled)
         return [
-            one
-            for one in wanted
-            if self._is_alive(one) and self._book.state(one.txid) is not OnChain.CONFIRMED
+            payment
+            for payment in wanted
+            if self._is_alive(payment) and self._database.state(payment.txid) is not OnChain.CONFIRMED
         ]
 
     def of(self, txid: bytes) -> PendingPayment | None:
-        """The payment that this transaction makes, if it was begun here."""
-        return next(self._those("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
+        """Return the stored payment with this txid, or None."""
+        return next(self._select("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
 
     def replacing(self, txid: bytes, *, cancels: bool) -> PendingPayment | None:
-        """What was begun to bump or cancel a transaction, or is that transaction, and was not sent yet."""
+        """Return the unbroadcast fee bump (or cancellation, if `cancels`) that replaces `txid` or has that txid."""
         self._looked_at = self._newest()
-        found = self._those(
+        candidates = self._select(
             "SELECT * FROM payment WHERE (replaces = ? AND state = ?) OR (txid = ? AND state = ? AND replaces <> x'')"
             " ORDER BY number DESC",
             *(txid, State.ASKED.value, txid, State.SIGNED.value),
         )
-        return next((one for one in found if (one.meant.purpose is Purpose.CANCEL) == cancels), None)
+        return next(
+            (payment for payment in candidates if (payment.meant.purpose is Purpose.CANCEL) == cancels), None
+        )
 
     def _newest(self) -> int:
-        return int(self._book.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])
+        return int(self._database.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])
 
-    def _unended(self, payment_key: str) -> Iterator[PendingPayment]:
-        """The newest first."""
+    def _unconfirmed(self, payment_key: str) -> Iterator[PendingPayment]:
+        """Return the payments with this key that are not marked confirmed, newest first."""
         query = "SELECT * FROM payment WHERE intention = ? AND state <> ? ORDER BY number DESC"
-        return self._those(query, payment_key, State.CONFIRMED.value)
+        return self._select(query, payment_key, State.CONFIRMED.value)
 
-    def _those(self, query: str, *values: object) -> Iterator[PendingPayment]:
-        for number, payment_key, made_s, psbt, txid, replaces, state, why in self._book.rows(query, *values):
+    def _select(self, query: str, *values: object) -> Iterator[PendingPayment]:
+        for number, payment_key, made_s, psbt, txid, replaces, state, why in self._database.rows(
+            query, *values
+        ):
             yield PendingPayment(number, payment_key, made_s, psbt, txid, replaces, State(state), why)
 
-    def _coins(self, one: PendingPayment) -> set[OutPoint]:
-        rows = self._book.rows("SELECT txid, vout FROM promised WHERE number = ?", one.number)
+    def _coins(self, payment: PendingPayment) -> set[OutPoint]:
+        rows = self._database.rows("SELECT txid, vout FROM promised WHERE number = ?", payment.number)
         return {OutPoint(txid, vout) for txid, vout in rows}
 
     def promised(self) -> set[OutPoint]:
-        """Coins of payments that are being asked for: no other payment takes them."""
-        rows = self._book.rows(
+        """Return the coins reserved by payments that await signatures. No other payment may spend them."""
+        rows = self._database.rows(
             "SELECT p.txid, p.vout FROM promised p JOIN payment USING (number)"
             " WHERE state = ? AND made_s > iif(number IN offline, ?, ?)",
-            *_being_asked(),
+            *_live_request_params(),
         )
         return {OutPoint(txid, vout) for txid, vout in rows}
 
     def unsent(self) -> set[bytes]:
-        """Return the signed transactions that are not known to be on the network: nothing may hang on them.
+        """Return the txids of signed payments that are neither known to be broadcast nor confirmed.
 
-        A block is evidence too, whether or not a command saw it.
+        Their outputs must not be spent.
         """
         query = "SELECT txid FROM payment JOIN tx USING (txid) WHERE state = ? AND height IS NULL"
-        return {txid for (txid,) in self._book.rows(query, State.SIGNED.value)}
+        return {txid for (txid,) in self._database.rows(query, State.SIGNED.value)}
 
 
-def _being_asked() -> tuple[str, int, int]:
-    """The state of a request that lives, and since when it may have it: for an offline device, and otherwise."""
+def _live_request_params() -> tuple[str, int, int]:
+    """Return the query parameters for live requests: the state, then the earliest air-gapped and online timestamps."""
     return State.ASKED.value, int(time.time()) - ROUND_TRIP_S, int(time.time()) - ASKED_FOR_S

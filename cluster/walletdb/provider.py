@@ -1,4 +1,4 @@
-"""A provider of submarine swaps (Boltz's REST API, version 2). Nothing that it says is believed before it is proven."""
+"""A client for submarine swap providers (Boltz REST API, version 2). Every offer is verified before it is used."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ PATIENCE_S = 20.0
 MOST_BYTES = 64 * 1024
 
 LEAST_BLOCKS, MOST_BLOCKS = 6, 12_960
-"""An offer holds coins for an hour at least and 90 days at most. What is acceptable within that, the policies say."""
+"""Bounds on an offer's timeout: about an hour to 90 days. The nodes' policies may be stricter."""
 
 FEE_SATS, FEE_PERCENT = 10_000, 5
-"""Likewise: an offer is not even kept whose fee is above both."""
+"""An offer is rejected if its fee exceeds both of these limits. The nodes' policies may be stricter."""
 
 MAX_STATUS_BYTES = 256 * 1024
 """A status may carry the whole lockup transaction in hex, and a standard one has up to 100 kvB."""
@@ -44,14 +44,15 @@ PAID = frozenset({"invoice.paid", "transaction.claim.pending", "transaction.clai
 """The statuses with which a provider claims to have paid the invoice."""
 
 _ID = re.compile(r"[A-Za-z0-9_-]{1,128}")
-"""An id becomes a segment of a URL's path, so one with any other character is not kept."""
+"""A swap id becomes a URL path segment, so an id with any other character is discarded."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """A provider's id for a swap, and what it last said about it: an unproven claim, escaped and bounded.
+    """A provider's id for a swap and its last reported status, which is unverified, escaped and truncated.
 
-    `error` says why the request at `asked_s` got no status; `status` and `reason` are then those of an earlier one.
+    If the request at `asked_s` failed, `error` gives the cause, and `status` and `reason` are from an earlier
+    request.
     """
 
     id: str = ""
@@ -62,12 +63,12 @@ class Report:
 
     @property
     def says_failed(self) -> bool:
-        """Return True if the provider says that it will not pay the invoice."""
+        """True if the provider reports that it will not pay the invoice."""
         return self.status in FAILED
 
     @property
     def says_paid(self) -> bool:
-        """Return True if the provider says that it has paid the invoice."""
+        """True if the provider reports that it has paid the invoice."""
         return self.status in PAID
 
 
@@ -95,24 +96,24 @@ class _Status(Struct, rename="camel"):
     failure_reason: object = None
 
 
-class _No(Struct):
+class _ErrorReply(Struct):
     error: str
 
 
 def ask_provider(
     url: str, invoice: Invoice, wallet: PublicWallet, height: int, connector: Connector
 ) -> tuple[Swap, int, str]:
-    """Return a proven swap, the amount to lock, and the provider's id for it ("" if it gives no usable one).
+    """Request and verify an offer. Return the swap, the amount to lock, and the provider's id ("" if unusable).
 
-    `height` is that of the newest block.
+    `height` is the height of the chain tip.
 
     Raises:
-        PeerError: it does not answer, or not as a provider does.
-        Refused: it says no.
-        Misbehaviour: its offer is not what it should be.
+        PeerError: the provider is unreachable or its reply is malformed.
+        Refused: the provider rejects the request.
+        Misbehaviour: the offer fails verification.
     """
     index = index_for(invoice)
-    said = _asked(
+    offer = _request_offer(
         url,
         connector,
         {
@@ -123,35 +124,40 @@ def ask_provider(
         },
     )
     try:
-        leaves = said.swap_tree.claim_leaf, said.swap_tree.refund_leaf
+        leaves = offer.swap_tree.claim_leaf, offer.swap_tree.refund_leaf
         swap = prove(
             wallet,
             invoice,
-            provider=bytes.fromhex(said.claim_public_key),
+            provider=bytes.fromhex(offer.claim_public_key),
             index=index,
-            leaves=[bytes.fromhex(one.output) for one in leaves if one.version == LEAF_VERSION],
-            script=address_to_script(said.address, wallet.network),
+            leaves=[bytes.fromhex(leaf.output) for leaf in leaves if leaf.version == LEAF_VERSION],
+            script=address_to_script(offer.address, wallet.network),
         )
         if (
-            swap.timeout != said.timeout_block_height
+            swap.timeout != offer.timeout_block_height
             or not LEAST_BLOCKS <= swap.timeout - height <= MOST_BLOCKS
         ):
             raise ValueError(
-                f"the coins could come back from block {swap.timeout:_} on, and the newest is {height:_}"
+                f"the refund timeout, block {swap.timeout:_}, is inconsistent or out of range at height {height:_}"
             )
         if (
             not 0
-            <= said.expected_amount - invoice.amount_sats
+            <= offer.expected_amount - invoice.amount_sats
             <= max(FEE_SATS, invoice.amount_sats * FEE_PERCENT // 100)
         ):
             raise ValueError(
-                f"it wants {sats(said.expected_amount)} for an invoice of {sats(invoice.amount_sats)}"
+                f"it wants {sats(offer.expected_amount)} for an invoice of {sats(invoice.amount_sats)}"
             )
     except ValueError as wrong:
         raise Misbehaviour(
-            f"{url}: a false offer: {str(wrong)[:200]}; nothing was paid, take another provider"
+            f"{url} made an invalid offer: {str(wrong)[:200]}; nothing was paid, use another provider",
+            code="invalid-offer",
         ) from None
-    return swap, said.expected_amount, said.id if isinstance(said.id, str) and _ID.fullmatch(said.id) else ""
+    return (
+        swap,
+        offer.expected_amount,
+        offer.id if isinstance(offer.id, str) and _ID.fullmatch(offer.id) else "",
+    )
 
 
 def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -> Report:
@@ -164,7 +170,7 @@ def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -
     with suppress(msgspec.MsgspecError, ValueError, RecursionError):
         if code != 200:
             return replace(
-                last, error=f"HTTP {code}: “{_bounded(msgspec.json.decode(body, type=_No).error)}”"
+                last, error=f"HTTP {code}: “{_bounded(msgspec.json.decode(body, type=_ErrorReply).error)}”"
             )
         answer = msgspec.json.decode(body, type=_Status)
         reason = answer.failure_reason if isinstance(answer.failure_reason, str) else ""
@@ -173,7 +179,7 @@ def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -
 
 
 def host_of(url: str) -> str:
-    """Return the host in a provider's URL; ValueError."""
+    """Return the host of a provider's URL. Raise ValueError if the URL is malformed."""
     return urlsplit(url).hostname or ""
 
 
@@ -193,7 +199,8 @@ def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnect
             address = address_of(url)
     except ValueError:
         raise UsageError(
-            f"--provider {url[:80]}: write its https address, with a path if it has one"
+            f"invalid --provider {url[:80]}: give the provider's https address, including any path",
+            code="invalid-provider",
         ) from None
     return HttpConnection(
         replace(address, path=parts.path.rstrip("/").removesuffix("/v2")),
@@ -202,15 +209,26 @@ def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnect
     )
 
 
-def _asked(url: str, connector: Connector, wish: dict[str, str]) -> _Offer:
+def _request_offer(url: str, connector: Connector, request: dict[str, str]) -> _Offer:
     try:
-        with closing(_connection(url, connector, PATIENCE_S)) as line:
+        with closing(_connection(url, connector, PATIENCE_S)) as connection:
             headers = {"Content-Type": "application/json"}
-            status, body = line.post("/v2/swap/submarine", msgspec.json.encode(wish), headers, MOST_BYTES)
+            status, body = connection.post(
+                "/v2/swap/submarine", msgspec.json.encode(request), headers, MOST_BYTES
+            )
     except StoreUnavailable as away:
-        raise PeerError(f"no offer from the provider: {away}; try again, or take another") from None
+        raise PeerError(
+            f"no offer from the provider: {away}; try again, or use another provider",
+            code="provider-unreachable",
+        ) from None
     with suppress(msgspec.MsgspecError, ValueError, RecursionError):
         if status in {200, 201}:
             return msgspec.json.decode(body, type=_Offer)
-        raise Refused(f"{url} says no: “{msgspec.json.decode(body, type=_No).error[:200]}”")
-    raise PeerError(f"{url}: answers HTTP {status} and no offer: is this the address of its API?")
+        raise Refused(
+            f"{url} refused the swap: “{msgspec.json.decode(body, type=_ErrorReply).error[:200]}”",
+            code="provider-refused",
+        )
+    raise PeerError(
+        f"{url} answered HTTP {status} without an offer; is this the address of its API?",
+        code="malformed-reply",
+    )

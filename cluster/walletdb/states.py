@@ -1,4 +1,4 @@
-"""What the chain says of a transaction and of a swap, in the words that people and scripts read."""
+"""The states of transactions and swaps. The values appear in output that scripts parse."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class OnChain(StrEnum):
-    """How a transaction stands: in a block, waiting for one, replaced by another, or never seen."""
+    """A transaction's chain state: confirmed, unconfirmed (WAITING), replaced, or never seen."""
 
     CONFIRMED = "confirmed"
     WAITING = "waiting"
@@ -15,7 +15,7 @@ class OnChain(StrEnum):
 
 
 class SwapState(StrEnum):
-    """How far a swap is."""
+    """The state of a submarine swap."""
 
     OFFERED = "offered"
     LOCKED = "locked"

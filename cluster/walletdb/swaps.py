@@ -1,4 +1,4 @@
-"""The swaps of one wallet, in its book's file: their terms, and the transactions that lock and unlock their coins."""
+"""A wallet's submarine swaps in its database: their terms and their lockup, claim and refund transactions."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ CREATE TABLE IF NOT EXISTS swap_report (script BLOB PRIMARY KEY, id TEXT, status
 """`swap_coin` has the outputs of lockups that a pruned node reports without their transaction."""
 
 _SLACK = 144
-"""So many blocks before its offer a swap is looked for: they may be reorganised."""
+"""The scan for a swap starts this many blocks before its offer, in case of a reorg."""
 
 
 @dataclass(frozen=True, slots=True)
 class Offered:
-    """One swap: `sats` are to be locked. `refund` is the PSBT of the way back, once that was asked for.
+    """A stored swap. `sats` is the amount to lock, and `refund` is the refund PSBT once a refund was requested.
 
-    `provider` is empty and `offered_at` (a height) is 0 where only the terms came back after a loss.
+    If only the terms were restored after a data loss, `provider` is empty and `offered_at` (a height) is 0.
     """
 
     script: bytes
@@ -50,26 +50,28 @@ class Offered:
 
     @property
     def id(self) -> str:
-        """What people call it: the beginning of its output key."""
+        """The id shown to users: the first 8 bytes of the lockup's output key, in hex."""
         return self.script[2:10].hex()
 
 
 class Swaps:
-    """See the module."""
+    """The submarine swaps of one wallet, stored in its database."""
 
     def __init__(self, book: WalletDb) -> None:
-        self._book = book
+        self._database = book
         book.lay_out(_TABLES)
 
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
     ) -> Offered:
-        """Write one down, unless it is here; NotProven for terms that make no output."""
-        script = lockup_of(swap, self._book.wallet).script
+        """Store a swap unless it is already stored, and return it. Raise NotProven if the terms give no valid
+        lockup.
+        """
+        script = lockup_of(swap, self._database.wallet).script
         row = (script, swap.invoice.payment_hash, write_swap(swap), sats, provider, offered_at)
-        with self._book.writing() as db:
+        with self._database.writing() as db:
             db.execute("INSERT OR IGNORE INTO swap VALUES (?, ?, ?, ?, ?, ?, x'', x'', 0, x'')", row)
-            if provider:  # a proven offer counts for more than what was taken
+            if provider:  # a verified offer overrides terms that were restored from a node or backup
                 db.execute(
                     "UPDATE swap SET terms = ?, sats = ?, provider = ?, offered_at = ? "
                     "WHERE script = ? AND provider = ''",
@@ -83,213 +85,225 @@ class Swaps:
                 )
         return self.at(script)[0]
 
-    def take(self, told: Iterable[bytes]) -> list[Offered]:
-        """Keep terms from a node or a backup, as far as they make an output of this wallet; those that are new."""
-        taken, wallet = [], self._book.wallet
-        for terms in told:
+    def take(self, encoded_terms: Iterable[bytes]) -> list[Offered]:
+        """Import swap terms from a node or backup, skipping those that are not for this wallet. Return the new
+        swaps.
+        """
+        added, wallet = [], self._database.wallet
+        for terms in encoded_terms:
             with suppress(NotProven):
                 swap = read_swap(terms)
                 if swap.invoice.network is wallet.network and not self.at(lockup_of(swap, wallet).script):
-                    taken.append(self.keep(swap, swap.invoice.amount_sats))
-        return taken
+                    added.append(self.keep(swap, swap.invoice.amount_sats))
+        return added
 
     def terms(self) -> list[bytes]:
-        """Of all of them, the newest first."""
-        return [terms for (terms,) in self._book.rows("SELECT terms FROM swap ORDER BY rowid DESC")]
+        """Return the encoded terms of all swaps, newest first."""
+        return [terms for (terms,) in self._database.rows("SELECT terms FROM swap ORDER BY rowid DESC")]
 
     def receipts(self) -> list[bytes]:
-        """The newest preimages, which show a node that those swaps are not open."""
+        """Return the newest preimages, which prove to a node that those swaps are complete."""
         query = "SELECT preimage FROM swap WHERE preimage <> x'' ORDER BY rowid DESC LIMIT ?"
-        return [preimage for (preimage,) in self._book.rows(query, MOST_RECEIPTS)]
+        return [preimage for (preimage,) in self._database.rows(query, MOST_RECEIPTS)]
 
     @property
     def is_empty(self) -> bool:
-        """Whether this wallet never made one, as far as this file knows."""
-        return not self._book.rows("SELECT 1 FROM swap LIMIT 1")
+        """True if no swap is stored."""
+        return not self._database.rows("SELECT 1 FROM swap LIMIT 1")
 
     def all(self) -> list[Offered]:
-        """The oldest first."""
-        return self._those("SELECT * FROM swap ORDER BY rowid")
+        """Return all swaps, oldest first."""
+        return self._select("SELECT * FROM swap ORDER BY rowid")
 
     def at(self, script: bytes) -> list[Offered]:
-        """The one with this output script, or none."""
-        return self._those("SELECT * FROM swap WHERE script = ?", script)
+        """Return the swap with this lockup script, as a list of at most one."""
+        return self._select("SELECT * FROM swap WHERE script = ?", script)
 
     def of(self, invoice: Invoice) -> list[Offered]:
-        """Those for its payment hash, the newest first."""
-        return self._those("SELECT * FROM swap WHERE hash = ? ORDER BY rowid DESC", invoice.payment_hash)
+        """Return the swaps with this invoice's payment hash, newest first."""
+        return self._select("SELECT * FROM swap WHERE hash = ? ORDER BY rowid DESC", invoice.payment_hash)
 
     def named(self, prefix: str) -> Offered:
-        """The one whose id begins so; UsageError."""
+        """Return the swap whose id starts with `prefix`. Raise UsageError unless exactly one matches."""
         start = f"5120{ascii(prefix)[1:-1].upper()}"
-        found = self._those("SELECT * FROM swap WHERE substr(hex(script), 1, ?) = ?", len(start), start)
-        if len(found) != 1 or not prefix:
+        matches = self._select("SELECT * FROM swap WHERE substr(hex(script), 1, ?) = ?", len(start), start)
+        if len(matches) != 1 or not prefix:
             raise UsageError(
-                f"{len(found) or 'no'} swaps here begin with '{prefix[:40]}': `assent swap list` shows them, and "
-                "`assent swap take` gets those that the nodes keep"
+                f"{len(matches) or 'no'} swaps here begin with '{prefix[:40]}'; list them with `assent swap list`, "
+                "or fetch them from the nodes with `assent swap take`",
+                code="unknown-swap",
             )
-        return found[0]
+        return matches[0]
 
     def last_provider(self) -> str:
-        """Who was asked last; empty before the first swap."""
-        found = self._book.rows("SELECT provider FROM swap WHERE provider <> '' ORDER BY rowid DESC LIMIT 1")
-        return str(found[0][0]) if found else ""
+        """Return the provider of the newest swap, or "" if there is none."""
+        rows = self._database.rows(
+            "SELECT provider FROM swap WHERE provider <> '' ORDER BY rowid DESC LIMIT 1"
+        )
+        return str(rows[0][0]) if rows else ""
 
-    def _those(self, query: str, *values: object) -> list[Offered]:
-        return [Offered(row[0], read_swap(row[2]), *row[3:8]) for row in self._book.rows(query, *values)]
+    def _select(self, query: str, *values: object) -> list[Offered]:
+        return [Offered(row[0], read_swap(row[2]), *row[3:8]) for row in self._database.rows(query, *values)]
 
-    def report(self, one: Offered) -> Report:
+    def report(self, offered: Offered) -> Report:
         """Return the provider's id for a swap and its last answer; all empty if no id is stored."""
         query = "SELECT id, status, reason, error, asked_s FROM swap_report WHERE script = ?"
-        return next((Report(*row) for row in self._book.rows(query, one.script)), Report())
+        return next((Report(*row) for row in self._database.rows(query, offered.script)), Report())
 
-    def keep_report(self, one: Offered, report: Report) -> None:
+    def keep_report(self, offered: Offered, report: Report) -> None:
         """Store the provider's last answer. It is only shown: `state` never reads it."""
-        with self._book.writing() as db:
+        with self._database.writing() as db:
             db.execute(
                 "UPDATE swap_report SET status = ?, reason = ?, error = ?, asked_s = ? WHERE script = ? AND id = ?",
-                (report.status, report.reason, report.error, report.asked_s, one.script, report.id),
+                (report.status, report.reason, report.error, report.asked_s, offered.script, report.id),
             )
 
-    # What became of one.
+    # Tracking swaps on the chain.
 
-    def follow(self, one: Offered, source: Source, tip: int) -> Offered:
-        """Read the blocks that are new for a swap, or all of them after a reorganisation; ChainFault."""
-        [(read, block)] = self._book.rows("SELECT read, block FROM swap WHERE script = ?", one.script)
+    def follow(self, offered: Offered, source: Source, tip: int) -> Offered:
+        """Scan new blocks for a swap, or rescan after a reorg, and return the updated swap. May raise ChainFault."""
+        [(read, block)] = self._database.rows("SELECT read, block FROM swap WHERE script = ?", offered.script)
         first, newest = read + 1, source.hash_at(tip)
         from_start = not block or block != source.hash_at(read)
         if from_start:
-            first = max(source.first, one.offered_at - _SLACK if one.offered_at else self._book.first_height)
-        # What this source cannot show again stays stored.
+            first = max(
+                source.first,
+                offered.offered_at - _SLACK if offered.offered_at else self._database.first_height,
+            )
+        # Keep stored data from blocks that this source can no longer serve.
         whole_from = max(source.first, getattr(source, "stored_from", 0))
-        self._read_claims_again(one, source, range(whole_from, first))
-        coins, related = set(self.coins(one)), []
-        for height, transactions in source.blocks([one.script], first, tip):
+        self._read_claims_again(offered, source, range(whole_from, first))
+        coins, related = set(self.coins(offered)), []
+        for height, transactions in source.blocks([offered.script], first, tip):
             for seen in transactions:
-                if locked_by(seen, one) or not coins.isdisjoint(seen.spends):
-                    coins |= locked_by(seen, one).keys()
-                    self.receive_claim(one, seen)
+                if locked_by(seen, offered) or not coins.isdisjoint(seen.spends):
+                    coins |= locked_by(seen, offered).keys()
+                    self.receive_claim(offered, seen)
                     related.append((height, seen))
         # One database transaction: a read that fails halfway must not leave a funded swap looking unfunded.
-        with self._book.writing() as db:
+        with self._database.writing() as db:
             if from_start:
-                replaced = one.script, whole_from
+                replaced = offered.script, whole_from
                 db.execute("DELETE FROM swap_tx WHERE script = ? AND height >= ?", replaced)
                 db.execute("DELETE FROM swap_coin WHERE script = ? AND height >= ?", replaced)
             for height, seen in related:
-                _store(db, one, seen, height)
-            db.execute("UPDATE swap SET read = ?, block = ? WHERE script = ?", (tip, newest, one.script))
-            if not one.provider and (amounts := self.coins(one).values()):
-                db.execute("UPDATE swap SET sats = ? WHERE script = ?", (max(amounts), one.script))
-        return self.at(one.script)[0]
+                _store(db, offered, seen, height)
+            db.execute("UPDATE swap SET read = ?, block = ? WHERE script = ?", (tip, newest, offered.script))
+            if not offered.provider and (amounts := self.coins(offered).values()):
+                db.execute("UPDATE swap SET sats = ? WHERE script = ?", (max(amounts), offered.script))
+        return self.at(offered.script)[0]
 
-    def _read_claims_again(self, one: Offered, source: Source, heights: range) -> None:
-        """Ask again for claims that were served without their preimage: the backend may be an honest one now."""
+    def _read_claims_again(self, offered: Offered, source: Source, heights: range) -> None:
+        """Fetch claims again that were served without their preimage, in case the backend is now an honest one."""
         query = "SELECT height FROM swap_tx WHERE script = ? AND txid = ?"
-        for txid in self.claims_without_receipt(one):
-            for (height,) in self._book.rows(query, one.script, txid):
+        for txid in self.claims_without_receipt(offered):
+            for (height,) in self._database.rows(query, offered.script, txid):
                 if height in heights:
                     # A backend that no longer has this block must not stop the other swaps from being read.
                     with suppress(ChainFault):
-                        for _, transactions in source.blocks([one.script], height, height):
+                        for _, transactions in source.blocks([offered.script], height, height):
                             for seen in transactions:
                                 if seen.txid == txid:
-                                    self.receive_claim(one, seen)
+                                    self.receive_claim(offered, seen)
 
-    def receive_claim(self, one: Offered, seen: Seen) -> bool:
-        """Keep the preimage as the receipt, if this transaction shows it."""
-        preimage = seen.raw and preimage_in(seen.raw, one.swap)
+    def receive_claim(self, offered: Offered, seen: Seen) -> bool:
+        """Store the swap's preimage if this transaction reveals it, and return True if it does."""
+        preimage = seen.raw and preimage_in(seen.raw, offered.swap)
         if preimage:
-            with self._book.writing() as db:
-                db.execute("UPDATE swap SET preimage = ? WHERE script = ?", (preimage, one.script))
+            with self._database.writing() as db:
+                db.execute("UPDATE swap SET preimage = ? WHERE script = ?", (preimage, offered.script))
         return bool(preimage)
 
-    def keep_refund(self, one: Offered, psbt: bytes) -> None:
-        """So that the same command asks for the same transaction."""
-        with self._book.writing() as db:
-            db.execute("UPDATE swap SET refund = ? WHERE script = ?", (psbt, one.script))
+    def keep_refund(self, offered: Offered, psbt: bytes) -> None:
+        """Store the refund PSBT, so that repeating the command requests the same transaction."""
+        with self._database.writing() as db:
+            db.execute("UPDATE swap SET refund = ? WHERE script = ?", (psbt, offered.script))
 
-    def spent(self, one: Offered) -> set[OutPoint]:
-        """What its transactions in blocks have spent."""
-        return {point for seen in self._seen(one) for point in seen.spends}
+    def spent(self, offered: Offered) -> set[OutPoint]:
+        """Return the outpoints that the swap's confirmed transactions spend."""
+        return {point for seen in self._transactions(offered) for point in seen.spends}
 
-    def locked(self, one: Offered) -> dict[OutPoint, int]:
-        """Its coins in blocks that nothing has spent, with their amounts."""
-        spent = self.spent(one)
-        return {point: sats for point, sats in self.coins(one).items() if point not in spent}
+    def locked(self, offered: Offered) -> dict[OutPoint, int]:
+        """Return the swap's confirmed, unspent lockup outputs with their amounts."""
+        spent = self.spent(offered)
+        return {point: sats for point, sats in self.coins(offered).items() if point not in spent}
 
-    def state(self, one: Offered) -> SwapState:
-        """Return how far a swap is. One that was claimed stays LOCKED until its preimage is known."""
-        if one.preimage:
+    def state(self, offered: Offered) -> SwapState:
+        """Return the swap's state. A claimed swap stays LOCKED until its preimage is known."""
+        if offered.preimage:
             return SwapState.PAID
-        if self.locked(one) or self.claims_without_receipt(one):
+        if self.locked(offered) or self.claims_without_receipt(offered):
             return SwapState.LOCKED
-        return SwapState.REFUNDED if self.coins(one) else SwapState.OFFERED
+        return SwapState.REFUNDED if self.coins(offered) else SwapState.OFFERED
 
-    def claims_without_receipt(self, one: Offered) -> list[bytes]:
+    def claims_without_receipt(self, offered: Offered) -> list[bytes]:
         """Return the txids of spends that are not refunds, while no preimage is known.
 
         Only the preimage allows such a spend, so the backend removed or altered its witness, which no txid covers.
         """
-        if one.preimage:
+        if offered.preimage:
             return []
-        return [seen.txid for seen in self._spends(one) if not self._is_refund(one, seen)]
+        return [seen.txid for seen in self._spends(offered) if not self._is_refund(offered, seen)]
 
-    def has_reorged_refund(self, one: Offered) -> bool:
-        """Return True if a stored refund is no longer in a block, so that the provider may claim after all."""
-        refunds = (seen for seen in self._spends(one) if self._is_refund(one, seen))
-        return any(self._book.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
+    def has_reorged_refund(self, offered: Offered) -> bool:
+        """Return True if a stored refund is no longer confirmed, so that the provider could still claim the coins."""
+        refunds = (seen for seen in self._spends(offered) if self._is_refund(offered, seen))
+        return any(self._database.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
 
-    def _spends(self, one: Offered) -> list[Seen]:
-        coins = self.coins(one).keys()
-        return [seen for seen in self._seen(one) if not coins.isdisjoint(seen.spends)]
+    def _spends(self, offered: Offered) -> list[Seen]:
+        coins = self.coins(offered).keys()
+        return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
-    def _is_refund(self, one: Offered, seen: Seen) -> bool:
-        """Judge by the outputs, which the txid covers. A claim that sends this wallet a token amount is no refund."""
-        if len(self._book.own_outputs(seen.txid)) != len(seen.pays):
+    def _is_refund(self, offered: Offered, seen: Seen) -> bool:
+        """Identify a refund by its outputs, which the txid covers. A claim that pays us a token amount is not one."""
+        if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False
-        coins = self.coins(one)
+        coins = self.coins(offered)
         taken_sats = sum(coins.get(point, 0) for point in seen.spends)
         if 2 * sum(sats for _, sats in seen.pays) > taken_sats:
             return True
         # Our own refund may have paid most of a small swap as its fee.
-        next_change = self._book.next_place(CHANGE)
+        next_change = self._database.next_place(CHANGE)
         return (
-            bool(one.refund)
-            and read_spend(one.refund, self._book.wallet, next_change=next_change).txid == seen.txid
+            bool(offered.refund)
+            and read_spend(offered.refund, self._database.wallet, next_change=next_change).txid == seen.txid
         )
 
-    def read_to(self, one: Offered) -> int:
-        """Up to which block it was followed."""
-        return int(self._book.rows("SELECT read FROM swap WHERE script = ?", one.script)[0][0])
+    def read_to(self, offered: Offered) -> int:
+        """Return the height up to which the swap was scanned."""
+        return int(self._database.rows("SELECT read FROM swap WHERE script = ?", offered.script)[0][0])
 
-    def coins(self, one: Offered) -> dict[OutPoint, int]:
-        """All that blocks have locked in it, spent or not."""
-        pruned = self._book.rows("SELECT txid, vout, sats FROM swap_coin WHERE script = ?", one.script)
+    def coins(self, offered: Offered) -> dict[OutPoint, int]:
+        """Return all the swap's confirmed lockup outputs, spent or not, with their amounts."""
+        pruned = self._database.rows(
+            "SELECT txid, vout, sats FROM swap_coin WHERE script = ?", offered.script
+        )
         return {OutPoint(txid, vout): sats for txid, vout, sats in pruned} | {
-            point: sats for seen in self._seen(one) for point, sats in locked_by(seen, one).items()
+            point: sats
+            for seen in self._transactions(offered)
+            for point, sats in locked_by(seen, offered).items()
         }
 
-    def _seen(self, one: Offered) -> list[Seen]:
+    def _transactions(self, offered: Offered) -> list[Seen]:
         query = "SELECT raw FROM swap_tx WHERE script = ? AND raw <> x''"
-        return [Seen.read(raw) for (raw,) in self._book.rows(query, one.script)]
+        return [Seen.read(raw) for (raw,) in self._database.rows(query, offered.script)]
 
 
-def _store(db: sqlite3.Connection, one: Offered, seen: Seen, height: int) -> None:
+def _store(db: sqlite3.Connection, offered: Offered, seen: Seen, height: int) -> None:
     if seen.raw:
-        db.execute("REPLACE INTO swap_tx VALUES (?, ?, ?, ?)", (one.script, seen.txid, seen.raw, height))
+        db.execute("REPLACE INTO swap_tx VALUES (?, ?, ?, ?)", (offered.script, seen.txid, seen.raw, height))
         return
-    for point, sats in locked_by(seen, one).items():
+    for point, sats in locked_by(seen, offered).items():
         db.execute(
             "REPLACE INTO swap_coin VALUES (?, ?, ?, ?, ?)",
-            (one.script, point.txid, point.vout, sats, height),
+            (offered.script, point.txid, point.vout, sats, height),
         )
 
 
-def locked_by(seen: Seen, one: Offered) -> dict[OutPoint, int]:
-    """The coins that a transaction locks in a swap, with their amounts."""
+def locked_by(seen: Seen, offered: Offered) -> dict[OutPoint, int]:
+    """Return the outputs of a transaction that pay the swap's lockup script, with their amounts."""
     return {
         OutPoint(seen.txid, vout): sats
         for vout, (script, sats) in enumerate(seen.pays)
-        if script == one.script
+        if script == offered.script
     }

@@ -1,4 +1,4 @@
-"""A wallet's book follows the chain: new blocks are read, and what a reorganisation took back is forgotten."""
+"""Syncs a wallet database with the chain, scanning new blocks and undoing reorged ones."""
 
 from __future__ import annotations
 
@@ -7,44 +7,45 @@ from collections.abc import Sequence
 from chain.source import Progress, Source, Tip
 from cluster.walletdb.database import WalletDb
 
-_AT_ONCE = 1_000
+_BATCH_BLOCKS = 1_000
 _SLACK_S = 2 * 24 * 3_600
-"""A wallet's own clock may have been ahead when it was made, and so may a block's."""
+"""The scan starts this long before the wallet's creation time, because its clock or a block's may have been wrong."""
 
 
-def follow(book: WalletDb, source: Source, used: Sequence[int], since_s: int, progress: Progress) -> Tip:
-    """Read what is new; the tip then.
+def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int, progress: Progress) -> Tip:
+    """Scan new blocks into the database and return the chain tip.
 
     Args:
-        used: on each branch, the first address that nobody was given yet; the wallet's gap is looked at beyond it.
-        since_s: when the wallet was made; 0 reads all that the source has.
+        used: the first unissued address index of each branch. The scan extends a gap limit beyond it.
+        since_s: the wallet's creation time. 0 scans every block that the source has.
     """
     known = (
-        book.height
-    )  # first: what another command reads meanwhile is beyond this tip, and no reorganisation
+        database.height
+        # Read this before the tip, so that blocks another command scans meanwhile are not mistaken for a reorg.
+    )
     tip = source.follow()
-    if any(end > book.watched(branch) for branch, end in enumerate(used)):
-        book.forget_above(-1)  # somebody used addresses that were not looked for in the blocks that were read
-    height = read = min(book.height, tip.height)
-    while height >= source.first and book.hash_at(height) != source.hash_at(height):
+    if any(end > database.watched(branch) for branch, end in enumerate(used)):
+        database.forget_above(-1)  # rescan, because addresses are in use that earlier scans did not watch
+    height = read = min(database.height, tip.height)
+    while height >= source.first and database.hash_at(height) != source.hash_at(height):
         height -= 1
     if height < source.first:
         height = source.height_at(since_s - _SLACK_S) - 1
     if height < max(known, read):
-        book.forget_above(height)
+        database.forget_above(height)
     first = height + 1
-    for start in range(first, tip.height + 1, _AT_ONCE):
-        last = min(start + _AT_ONCE - 1, tip.height)
-        # As they are now: another command may hear of a reorganisation while these are read.
+    for start in range(first, tip.height + 1, _BATCH_BLOCKS):
+        last = min(start + _BATCH_BLOCKS - 1, tip.height)
+        # Read the hashes first, because another command may see a reorg during the scan.
         hashes = [(at, source.hash_at(at)) for at in range(start, last + 1)]
-        _read(book, source, used, start, last)
-        book.have_read(hashes)
+        _scan(database, source, used, start, last)
+        database.have_read(hashes)
         progress(last, tip.height)
-    _read_missed(book, source, used, since_s, tip.height)
+    _scan_missed(database, source, used, since_s, tip.height)
     return tip
 
 
-def _read_missed(book: WalletDb, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
+def _scan_missed(database: WalletDb, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
     """Read blocks again in which the source lists a transaction that the wallet lacks.
 
     An Electrum server announces a block before the scripts that it changed, so a scan can come too early.
@@ -53,25 +54,25 @@ def _read_missed(book: WalletDb, source: Source, used: Sequence[int], since_s: i
     while listed := {
         (height, txid) for height, txid in source.indexed() if height <= tip and height not in tried
     }:
-        missed = listed - set(book.rows("SELECT height, txid FROM tx WHERE height IS NOT NULL"))
+        missed = listed - set(database.rows("SELECT height, txid FROM tx WHERE height IS NOT NULL"))
         oldest = source.height_at(since_s - _SLACK_S)
         heights = sorted({height for height, _ in missed if height >= oldest})
         if not heights:
             return
         # Up to the tip: a later transaction that spends a missed coin was stored without that input.
-        _read(book, source, used, heights[0], tip)
+        _scan(database, source, used, heights[0], tip)
         tried.update(heights)
 
 
-def _read(book: WalletDb, source: Source, used: Sequence[int], first: int, last: int) -> None:
-    """These blocks; again for the further addresses that a coin in them lets us look for."""
+def _scan(database: WalletDb, source: Source, used: Sequence[int], first: int, last: int) -> None:
+    """Scan a height range, and repeat for the further addresses that any coins found bring within the gap limit."""
     asked: set[bytes] = set()
     while True:
-        gap = book.wallet.gap_limit
-        book.watch([max(end, book.next_place(branch)) + gap for branch, end in enumerate(used)])
-        new = [script for script in book.scripts() if script not in asked]
+        gap = database.wallet.gap_limit
+        database.watch([max(end, database.next_place(branch)) + gap for branch, end in enumerate(used)])
+        new = [script for script in database.scripts() if script not in asked]
         if not new:
             return
         asked.update(new)
         for height, seen in source.blocks(new, first, last):
-            book.take(seen, height, source.time_at(height))
+            database.take(seen, height, source.time_at(height))

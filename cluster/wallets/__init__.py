@@ -1,1 +1,1 @@
-"""What a wallet is: its charter, its scheme, the ways to spend from it, its backup."""
+"""Wallet definitions: charters, signature schemes, spending routes and backups."""

@@ -1,8 +1,8 @@
-"""The backup of one wallet: with a node's 24 words it gives the node's share again. Nothing in it is secret.
+"""Wallet backups. A backup plus a node's seed phrase restores that node's share.
 
-It holds roster, charter and recovery data, which are the same for all members, and says the descriptor in clear.
-Any reader learns every address, so keep it where you keep bank statements. It comes as a file (JSON) or as
-QR codes, which hold the same; both end in a checksum that shows a damaged copy.
+A backup holds the roster, charter and recovery data, which are the same for all members, and the descriptor in
+plain text. It contains no secrets but reveals every address, so store it like a bank statement. It is written
+as a JSON file or as QR codes; both carry a checksum that detects a damaged copy.
 """
 
 from __future__ import annotations
@@ -48,36 +48,36 @@ __all__ = [
 ]
 
 FORMAT = "assent-backup"
-"""What the file calls itself."""
+"""The value of the file's `format` field."""
 
 VERSION = 1
-"""The version of file and codes."""
+"""The format version of both the file and the QR codes."""
 
 QR_PART_BYTES = 800
-"""How much of a backup one QR code carries: a code that a common camera still reads from a screen or paper."""
+"""Payload bytes per QR code, few enough for an ordinary camera to read from a screen or paper."""
 
 MAX_FILE_BYTES = 8 * 1024 * 1024
-"""More than the longest backup takes: 128 nodes, and as many wallets as they can have."""
+"""Size limit of a backup file. The largest valid backup (128 nodes, the most wallets allowed) is smaller."""
 
 MAX_SHOWN = 20
-"""So many missing codes are named."""
+"""The maximum number of missing QR codes that an error lists."""
 
 _PART = re.compile(r"ASSENT1/(ACKS/)?([0-9]{1,4})/([0-9]{1,4})/([0-9A-F]{8})/([A-Z2-7]+)")
 
 
 class BackupError(ValueError):
-    """A backup that cannot be used: what is wrong with it, in words."""
+    """A backup is damaged, incomplete, altered or of an unsupported version."""
 
 
 class OtherWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A FROST wallet that a recovery leaf names: its charter and recovery data."""
+    """The charter and recovery data of a FROST wallet that a recovery leaf refers to."""
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One wallet's backup; `acks` are empty until every owner has confirmed a copy."""
+    """The backup of one wallet. `acks` is empty until every owner has confirmed that they have a copy."""
 
     version: int
     roster: Annotated[bytes, Meta(max_length=512 * 1024)]
@@ -87,59 +87,59 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     others: Annotated[tuple[OtherWallet, ...], Meta(max_length=HOST_KEYS)] = ()
 
     def read_roster(self) -> Roster:
-        """The roster inside, checked; BackupError."""
+        """Decode and validate the backup's roster. Raise BackupError if it is invalid."""
         try:
             roster = decode(self.roster, Roster)
             check_roster(roster)
         except (RosterError, ValueError) as error:
-            raise BackupError(f"the roster inside makes no sense ({error})") from None
+            raise BackupError(f"the backup's roster is invalid ({error})") from None
         return roster
 
     def read_charter(self) -> Charter:
-        """The charter inside, checked against the roster inside; BackupError."""
+        """Decode the backup's charter and validate it against the roster. Raise BackupError if it is invalid."""
         return self._charter(self.charter)
 
-    def _charter(self, exact: bytes) -> Charter:
+    def _charter(self, encoded: bytes) -> Charter:
         try:
-            charter = decode(exact, Charter)
+            charter = decode(encoded, Charter)
             check_charter(charter, self.read_roster())
         except (RosterError, ValueError) as error:
-            raise BackupError(f"the charter inside makes no sense ({error})") from None
+            raise BackupError(f"the backup's charter is invalid ({error})") from None
         return charter
 
     def read_wallet(self) -> Wallet:
-        """The wallet that the recovery data stands for, checked whole; BackupError."""
+        """Rebuild and validate the wallet from the recovery data. Raise BackupError on failure."""
         try:
             return read_wallet(self.read_charter(), self.recovery_data, known_keys(self.read_others()))
         except KeygenTrouble as trouble:
-            raise BackupError(f"the recovery data does not fit the charter ({trouble.code})") from None
+            raise BackupError(f"the recovery data does not match the charter ({trouble.code})") from None
         except ValueError as error:
-            raise BackupError(f"the recovery data makes no sense ({error})") from None
+            raise BackupError(f"the recovery data is invalid ({error})") from None
 
     def read_others(self) -> dict[bytes, Wallet]:
-        """The wallets that its leaves name, by wallet id; BackupError."""
-        found: dict[bytes, Wallet] = {}
+        """Return the wallets that the recovery leaves refer to, by wallet id. Raise BackupError if one is invalid."""
+        wallets: dict[bytes, Wallet] = {}
         try:
             for other in self.others:
                 charter = self._charter(other.charter)
-                wallet = read_wallet(charter, other.recovery_data, known_keys(found))
-                found[wallet.wallet_id] = wallet
+                wallet = read_wallet(charter, other.recovery_data, known_keys(wallets))
+                wallets[wallet.wallet_id] = wallet
         except (KeygenTrouble, ValueError):
-            raise BackupError("a wallet that its leaves name makes no sense") from None
-        return found
+            raise BackupError("a wallet that the backup's recovery leaves refer to is invalid") from None
+        return wallets
 
     def apart(self) -> tuple[tuple[Backup, Wallet], ...]:
-        """A backup of each wallet that its leaves name, with that wallet; BackupError."""
+        """Return a (backup, wallet) pair for each wallet that the recovery leaves refer to, or raise BackupError."""
         wallets = self.read_others()
-        alone = (
-            replace(self, charter=one.charter, recovery_data=one.recovery_data, acks=())
-            for one in self.others
+        backups = (
+            replace(self, charter=other.charter, recovery_data=other.recovery_data, acks=())
+            for other in self.others
         )
-        return tuple((backup, wallets[backup.read_charter().wallet_id]) for backup in alone)
+        return tuple((backup, wallets[backup.read_charter().wallet_id]) for backup in backups)
 
 
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The acknowledgements, which come later than the first print, and have codes of their own."""
+    """The acknowledgements. They get separate QR codes because they arrive after the backup is first printed."""
 
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
 
@@ -148,9 +148,10 @@ T = TypeVar("T")
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The same as people see it; `wallet`, `network` and `descriptor` only tell what it is.
+    """The JSON form of a backup. `wallet`, `network` and `descriptor` are there to identify it to a reader.
 
-    `made` is the day on which its key was made: no coin is older. A release that does not know it wants the line gone.
+    `made` is the date of key generation, so no coin is older. A release that predates this field reads the file
+    only after the line is deleted.
     """
 
     format: str
@@ -171,65 +172,67 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
 def backup_of(
     roster: bytes, wallet: Wallet, charter: bytes, acks: tuple[bytes, ...], wallets: Iterable[Wallet] = ()
 ) -> Backup:
-    """The backup of a wallet, from exact roster and charter bytes.
+    """Build a wallet's backup from the encoded roster and charter.
 
     Args:
-        wallets: among which those are that its leaves name.
+        wallets: must include the wallets that the recovery leaves refer to.
     """
     known = {other.wallet_id: other for other in wallets}
     return Backup(VERSION, roster, charter, wallet.recovery_data, acks, others_of(wallet.charter, known))
 
 
 def others_of(charter: Charter, known: Mapping[bytes, Wallet]) -> tuple[OtherWallet, ...]:
-    """The wallets that a charter's leaves name, as a backup holds them."""
+    """Return the backup entries for the wallets that a charter's recovery leaves refer to."""
     named = _named_by(charter, known)
     return tuple(OtherWallet(encode(other.charter), other.recovery_data) for other in named)
 
 
 def _named_by(charter: Charter, known: Mapping[bytes, Wallet]) -> list[Wallet]:
-    """The wallets that its leaves name, and that theirs name, each after those that it needs."""
-    found: dict[bytes, Wallet] = {}
+    """Return the wallets that the recovery leaves refer to, transitively, with dependencies first."""
+    wallets: dict[bytes, Wallet] = {}
     for wallet_id in charter.named_wallets:
         if wallet_id in known:
-            found |= {other.wallet_id: other for other in _named_by(known[wallet_id].charter, known)}
-            found[wallet_id] = known[wallet_id]
-    return list(found.values())
+            wallets |= {other.wallet_id: other for other in _named_by(known[wallet_id].charter, known)}
+            wallets[wallet_id] = known[wallet_id]
+    return list(wallets.values())
 
 
 def every_wallet(read: Sequence[tuple[Backup, Wallet]]) -> list[tuple[Backup, Wallet]]:
-    """All wallets that these backups hold, each once, and after those that its leaves name.
+    """Return each wallet in these backups once, after any wallets that its recovery leaves refer to.
 
     Raises:
-        BackupError: two of them disagree about a wallet.
+        BackupError: two backups disagree about a wallet.
     """
-    found: dict[bytes, tuple[Backup, Wallet]] = {}
-    named = [one for backup, _ in read for one in backup.apart()]
+    by_id: dict[bytes, tuple[Backup, Wallet]] = {}
+    named = [pair for backup, _ in read for pair in backup.apart()]
     for backup, wallet in (*read, *named):
-        known, _ = found.get(wallet.wallet_id, (backup, wallet))
+        known, _ = by_id.get(wallet.wallet_id, (backup, wallet))
         if (known.charter, known.recovery_data) != (backup.charter, backup.recovery_data):
             raise BackupError(
                 f"these backups disagree about wallet {wallet.charter.name}: leave one of them out"
             )
-        if wallet.wallet_id not in found or len(backup.acks) > len(known.acks):
-            found[wallet.wallet_id] = (backup, wallet)
-    return in_order(found.values(), lambda one: one[1].charter)
+        if wallet.wallet_id not in by_id or len(backup.acks) > len(known.acks):
+            by_id[wallet.wallet_id] = (backup, wallet)
+    return in_order(by_id.values(), lambda pair: pair[1].charter)
 
 
 def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T]:
-    """Wallets of all kinds, each after those that its leaves name; what names a wallet that is not here comes last."""
-    left, done, ordered = list(wallets), set[bytes](), list[T]()
-    while left:
-        ready = [one for one in left if done.issuperset(charter_of(one).named_wallets)] or left[:]
-        done |= {charter_of(one).wallet_id for one in ready}
+    """Sort wallets so that each follows those that its leaves refer to. Wallets with a missing one come last."""
+    remaining, done, ordered = list(wallets), set[bytes](), list[T]()
+    while remaining:
+        ready = [
+            wallet for wallet in remaining if done.issuperset(charter_of(wallet).named_wallets)
+        ] or remaining[:]
+        done |= {charter_of(wallet).wallet_id for wallet in ready}
         ordered += ready
-        left = [one for one in left if one not in ready]
+        remaining = [wallet for wallet in remaining if wallet not in ready]
     return ordered
 
 
 def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) -> bytes:
-    """The backup as a file, with the day on which the wallet was made (0: not known), and its newest swaps."""
+    """Serialise a backup as JSON, with the wallet's creation date (omitted if `made_ms` is 0) and newest swaps."""
     wallet = backup.read_wallet()
-    exact = encode(backup)
+    encoded = encode(backup)
     file = _File(
         format=FORMAT,
         version=backup.version,
@@ -241,7 +244,7 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
         recovery_data=backup.recovery_data.hex(),
         acks=tuple(ack.hex() for ack in backup.acks),
         others=tuple((other.charter.hex(), other.recovery_data.hex()) for other in backup.others),
-        checksum=_checksum(exact),
+        checksum=_checksum(encoded),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
     )
@@ -249,10 +252,10 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
 
 
 def read_backup(data: bytes) -> tuple[Backup, Wallet]:
-    """Read a backup whole, as a file or as the texts of all its QR codes in any order, and check all of it.
+    """Parse and fully validate a backup, given as a JSON file or as the texts of all its QR codes in any order.
 
     Raises:
-        BackupError: it is damaged, incomplete, altered, or of another version.
+        BackupError: the backup is damaged, incomplete, altered, or of an unsupported version.
     """
     if re.match(rb"\s*ASSENT1/", data):
         backup, expected = _from_parts(data), None
@@ -260,18 +263,18 @@ def read_backup(data: bytes) -> tuple[Backup, Wallet]:
         backup, expected = _from_file(data)
     wallet = judged(backup)
     if backup.acks and not wallet.may_receive:
-        raise BackupError("its acknowledgements are not those of all members: it was altered")
+        raise BackupError("the backup was altered: it lacks the acknowledgements of some members")
     if expected is not None:
-        said = (wallet.charter.name, wallet.charter.network, wallet.public.descriptor())
-        if said != expected:
+        actual = (wallet.charter.name, wallet.charter.network, wallet.public.descriptor())
+        if actual != expected:
             raise BackupError(
-                "its name, network or descriptor is not that of the wallet inside: it was altered"
+                "the backup was altered: its name, network or descriptor does not match its wallet"
             )
     return backup, wallet
 
 
 def made_ms_in(data: bytes) -> int:
-    """When the wallet of a backup was made, as its file says; 0 where it does not: QR codes never do."""
+    """Return the wallet's creation date from a backup file, in Unix ms, or 0 if absent (as in all QR codes)."""
     try:
         day = msgspec.json.decode(data, type=_File).made
         return int(datetime.fromisoformat(f"{day}T00:00:00+00:00").timestamp()) * 1000 if day else 0
@@ -280,11 +283,11 @@ def made_ms_in(data: bytes) -> int:
 
 
 def judged(backup: Backup) -> Wallet:
-    """The wallet inside, checked whole, and who has acknowledged it, wherever the backup comes from; BackupError."""
+    """Validate a backup and return its wallet, with the acknowledgements applied. Raise BackupError if invalid."""
     wallet = backup.read_wallet()
     acked = wallet.acknowledging(backup.acks)
     if len(acked) < len(backup.acks):
-        raise BackupError("its acknowledgements are not those of the wallet inside: it was altered")
+        raise BackupError("the backup was altered: its acknowledgements do not match its wallet")
     return wallet.with_acks(*acked) if acked else wallet
 
 
@@ -295,7 +298,7 @@ def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
         raise BackupError(f"this is not a backup ({error})") from None
     if (file.format, file.version) != (FORMAT, VERSION):
         raise BackupError(
-            f"its format is {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
+            f"unsupported backup format {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
         )
     unhex = bytes.fromhex
     try:
@@ -307,78 +310,78 @@ def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
             tuple(map(unhex, file.acks)),
             tuple(OtherWallet(unhex(charter), unhex(recovery)) for charter, recovery in file.others),
         )
-        exact = encode(backup)
-        decode(exact, Backup)
+        encoded = encode(backup)
+        decode(encoded, Backup)
     except ValueError as error:
         raise BackupError(f"this backup is damaged ({error}); use another copy") from None
-    if _checksum(exact) != file.checksum:
-        raise BackupError("this backup is damaged (its checksum does not fit); use another copy")
+    if _checksum(encoded) != file.checksum:
+        raise BackupError("this backup is damaged (checksum mismatch); use another copy")
     return backup, (file.wallet, file.network, file.descriptor)
 
 
 def qr_parts(backup: Backup) -> tuple[str, ...]:
-    """The texts of its QR codes, in the letters that QR codes hold densely.
+    """Return the texts of a backup's QR codes, using only characters of the compact alphanumeric QR mode.
 
-    A print made before the acknowledgements and one made later have the same codes, `ASSENT1/part/of/checksum/data`,
-    and the later one has further codes, `ASSENT1/ACKS/part/of/checksum/data`.
+    The main codes, `ASSENT1/part/of/checksum/data`, are the same before and after the acknowledgements arrive.
+    The acknowledgements add codes of the form `ASSENT1/ACKS/part/of/checksum/data`.
     """
     acks = _codes("ASSENT1/ACKS", encode(_Acks(backup.acks))) if backup.acks else ()
     return (*_codes("ASSENT1", encode(replace(backup, acks=()))), *acks)
 
 
-def _codes(what: str, exact: bytes) -> tuple[str, ...]:
-    pieces = [exact[start : start + QR_PART_BYTES] for start in range(0, len(exact), QR_PART_BYTES)]
-    checksum = _checksum(exact).upper()
+def _codes(prefix: str, encoded: bytes) -> tuple[str, ...]:
+    pieces = [encoded[start : start + QR_PART_BYTES] for start in range(0, len(encoded), QR_PART_BYTES)]
+    checksum = _checksum(encoded).upper()
     return tuple(
-        f"{what}/{place}/{len(pieces)}/{checksum}/{base64.b32encode(piece).decode().rstrip('=')}"
-        for place, piece in enumerate(pieces, 1)
+        f"{prefix}/{number}/{len(pieces)}/{checksum}/{base64.b32encode(piece).decode().rstrip('=')}"
+        for number, piece in enumerate(pieces, 1)
     )
 
 
 def _from_parts(data: bytes) -> Backup:
     codes = [_PART.fullmatch(line) for line in data.decode("ascii", "replace").split()]
-    found = [code.groups() for code in codes if code is not None]
-    if len(found) < len(codes):
-        raise BackupError("these are not the texts of a backup's QR codes")
-    backup = _joined([code for acks, *code in found if not acks], Backup)
+    parts = [code.groups() for code in codes if code is not None]
+    if len(parts) < len(codes):
+        raise BackupError("the input contains text that is not from a backup's QR codes")
+    backup = _joined([code for acks, *code in parts if not acks], Backup)
     if backup.version != VERSION:
         raise BackupError(f"this backup has version {backup.version}; this program reads version {VERSION}")
-    late = [code for acks, *code in found if acks]
+    ack_parts = [code for acks, *code in parts if acks]
     try:
-        return replace(backup, acks=_joined(late, _Acks).acks) if late else backup
+        return replace(backup, acks=_joined(ack_parts, _Acks).acks) if ack_parts else backup
     except BackupError as error:
-        raise BackupError(f"{error}; or leave out all of ASSENT1/ACKS: a copy can do without") from None
+        raise BackupError(f"{error}; or omit all ASSENT1/ACKS codes, which are optional") from None
 
 
 def _joined(codes: Sequence[Sequence[str]], kind: type[T]) -> T:
-    """What the codes of one kind hold together; BackupError unless they are all there, and of one print."""
+    """Join and decode one series of QR codes. Raise BackupError if any is missing, damaged or from another backup."""
     if not codes:
-        raise BackupError("the QR codes of the wallet itself are missing")
-    found: dict[int, bytes] = {}
-    for place, _, _, text in codes:
+        raise BackupError("the backup's main QR codes are missing")
+    pieces: dict[int, bytes] = {}
+    for number, _, _, text in codes:
         try:
-            found[int(place)] = base64.b32decode(text + "=" * (-len(text) % 8))
+            pieces[int(number)] = base64.b32decode(text + "=" * (-len(text) % 8))
         except ValueError:
-            raise BackupError(f"QR code {place} is damaged; scan it again") from None
+            raise BackupError(f"QR code {number} is damaged; scan it again") from None
     if len({(int(count), checksum) for _, count, checksum, _ in codes}) != 1:
         raise BackupError("these QR codes are from different backups")
     _, count, checksum, _ = codes[0]
-    places = range(1, int(count) + 1)
-    missing = [str(place) for place in places if place not in found]
-    if missing or len(found) != len(places):
+    numbers = range(1, int(count) + 1)
+    missing = [str(number) for number in numbers if number not in pieces]
+    if missing or len(pieces) != len(numbers):
         shown = ", ".join(missing[:MAX_SHOWN]) + (", ..." if len(missing) > MAX_SHOWN else "")
-        raise BackupError(f"QR codes are missing: {shown or 'numbers do not fit'} of {count}")
-    exact = b"".join(found[place] for place in places)
-    if _checksum(exact).upper() != checksum:
-        raise BackupError("these QR codes are damaged (the checksum does not fit); scan them again")
+        raise BackupError(f"QR codes are missing: {shown or 'inconsistent numbering'} of {count}")
+    encoded = b"".join(pieces[number] for number in numbers)
+    if _checksum(encoded).upper() != checksum:
+        raise BackupError("these QR codes are damaged (checksum mismatch); scan them again")
     try:
-        return decode(exact, kind)
+        return decode(encoded, kind)
     except ValueError as error:
-        raise BackupError(f"these QR codes hold no backup ({error})") from None
+        raise BackupError(f"these QR codes do not contain a valid backup ({error})") from None
 
 
 def qr_png(text: str) -> bytes:
-    """A QR code as a PNG image."""
+    """Render `text` as a QR code in a PNG image."""
     import segno
 
     image = io.BytesIO()
@@ -387,7 +390,7 @@ def qr_png(text: str) -> bytes:
 
 
 def qr_text(text: str) -> str:
-    """A QR code as text for a terminal with light letters on dark ground."""
+    """Render `text` as a QR code for a terminal with light text on a dark background."""
     import segno
 
     drawn = io.StringIO()
@@ -395,5 +398,5 @@ def qr_text(text: str) -> str:
     return drawn.getvalue()
 
 
-def _checksum(exact: bytes) -> str:
-    return tagged_hash("assent/backup/checksum", exact)[:4].hex()
+def _checksum(encoded: bytes) -> str:
+    return tagged_hash("assent/backup/checksum", encoded)[:4].hex()

@@ -1,4 +1,4 @@
-"""The terms of swaps in a backup's file. They lie outside its checksum, so older copies stay whole copies."""
+"""Swap terms in a backup file. The backup's checksum excludes them, so a new swap leaves older copies valid."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import msgspec
 from curve import tagged_hash
 
 MOST_BYTES = 512 * 1024
-"""Of terms in one file: the newest thousand swaps or so."""
+"""Size limit of the swap terms in one file: enough for about the newest thousand swaps."""
 
 
 class _Swaps(msgspec.Struct):
@@ -17,7 +17,7 @@ class _Swaps(msgspec.Struct):
 
 
 def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
-    """Terms as a file has them, the oldest first: hex, each with a checksum."""
+    """Encode the newest swap terms that fit in a backup file: oldest first, as hex, each with a checksum."""
     lines, size = [], 0
     for terms in newest_first:
         size += len(terms)
@@ -28,13 +28,13 @@ def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
 
 
 def swaps_in(file: bytes) -> tuple[list[bytes], int]:
-    """The terms in a backup's file, and how many more are damaged. QR codes have none."""
+    """Return the intact swap terms in a backup file and the number of damaged ones. QR codes carry no swaps."""
     try:
         lines = msgspec.json.decode(file, type=_Swaps).swaps
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return [], 0
-    whole = [terms for line in lines if (terms := _terms(line))]
-    return whole, len(lines) - len(whole)
+    intact = [terms for line in lines if (terms := _terms(line))]
+    return intact, len(lines) - len(intact)
 
 
 def _line(terms: bytes) -> str:

@@ -1,7 +1,8 @@
-"""What a wallet is to be: its charter, which every owner agrees to by its words, and from which all follows.
+"""The charter: a wallet's definition, which every owner approves and from which everything else is derived.
 
-Participants are numbered: the member nodes first (0 to n-1), then the outsiders, who are no nodes: a wallet of
-somebody's own, a hardware device, an heir. An outsider cosigns, or stands only in a recovery leaf.
+Participants are numbered: first the member nodes (0 to n-1), then the outsiders. An outsider is a key holder
+that is not a node, such as a personal wallet, a hardware signer or an heir. It either cosigns or appears only
+in recovery leaves.
 """
 
 from __future__ import annotations
@@ -23,23 +24,24 @@ MAX_OUTSIDERS = 8
 MAX_RECOVERY_LEAVES = 8
 
 MAX_QUORUMS = 64
-"""The most quorums of one tree or leaf: 3-of-7, 5-of-8 and 2-of-11 fit; 4-of-8 has 70."""
+"""The maximum number of quorums in a tree or leaf. 3-of-7, 5-of-8 and 2-of-11 fit; 4-of-8 (70 quorums) does not."""
 
 MAX_RECOVERY_BYTES = 64 * 1024
-"""The longest recovery data that letters and backups hold."""
+"""The maximum size of recovery data in messages and backups."""
 
-_ORIGIN_CHARS, _NODE_KEY_CHARS = 10, 122  # `[01234567]`; that, 111 of xpub, and a comma
+# A key origin is `[01234567]`. A node's key is an origin, 111 characters of xpub and a comma.
+_ORIGIN_CHARS, _NODE_KEY_CHARS = 10, 122
 _STEPS_CHARS, _SCRIPT_CHARS = (
     10,
     64,
-)  # `/<0;1>/*`; a leaf around its keys, braces and a frost leaf's own key apart
+)  # The steps are `/<0;1>/*`. The script is a leaf's text, excluding keys, braces and a frost leaf's own key.
 
 
 class CharterMember(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One member of a wallet; its place in the charter is its participant index.
+    """A member node of a wallet. Its position in the charter is its participant index.
 
-    `host_pubkey` is its ChillDKG host key, `signing_pubkey` its MuSig2 signing key (33 bytes each), both of the
-    wallet's index.
+    `host_pubkey` is its ChillDKG host key and `signing_pubkey` its MuSig2 signing key (33 bytes each). Both are
+    derived for the charter's `index`.
     """
 
     identity: Bytes32
@@ -48,7 +50,7 @@ class CharterMember(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Outsider(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A participant that is not a node: its name, its key as `[fingerprint/path]xpub`, and whether it cosigns."""
+    """A participant that is not a node. `key` has the form `[fingerprint/path]xpub`."""
 
     name: Name
     key: Annotated[str, Meta(max_length=MAX_EXPRESSION_CHARS)]
@@ -56,10 +58,12 @@ class Outsider(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One recovery leaf: who signs, how many, and after which lock time (0 for none; at most one of the two).
+    """A recovery leaf: its signers, its threshold and its timelock (`older` or `after`, not both; 0 means
+    none).
 
-    `keys` are participants, rising: one for `pk`, several for `multi` (`needed` of them) and `musig` (all of them).
-    A `frost` leaf names instead another finished FROST wallet of the same members, by id and threshold key.
+    `keys` lists participant indexes in ascending order: one for `pk`, several for `multi` (`needed` of them
+    sign) and `musig` (all sign). A `frost` leaf instead refers to a finished FROST wallet of the same members,
+    by its id and threshold key.
     """
 
     name: Name
@@ -73,10 +77,11 @@ class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """What a wallet is to be: network, scheme and spec version, ordered members, threshold t, keys, leaves.
+    """A wallet's definition: network, scheme and spec version, ordered members, threshold `t`, keys and leaves.
 
-    Scheme `frost`: any t of the members. Scheme `musig2`: t of members and cosigning outsiders; with t less than
-    all of them a quorum tree, where `favourite` (rising participants) signs by the key path.
+    With scheme `frost`, any t members can sign. With `musig2`, any t of the members and cosigning outsiders
+    can. If t is less than their number, the wallet is a quorum tree: the `favourite` quorum (ascending
+    participant indexes) signs by the key path, and every other quorum has a script leaf.
     """
 
     version: Count
@@ -95,44 +100,46 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def n(self) -> int:
-        """How many members (nodes) the wallet has."""
+        """The number of member nodes."""
         return len(self.members)
 
     @property
     def cosigners(self) -> tuple[int, ...]:
-        """The participants of the main way: all members, and the outsiders that cosign."""
+        """The participant indexes of the main route: all members and the cosigning outsiders."""
         outside = (self.n + i for i, outsider in enumerate(self.outsiders) if outsider.cosigns)
         return (*range(self.n), *outside)
 
     @property
     def is_tree(self) -> bool:
-        """Whether its quorums are leaves of a tree."""
+        """True for a MuSig2 wallet with a threshold below its cosigner count, whose quorums need a script tree."""
         return self.scheme == MUSIG2_SCHEME and self.t < len(self.cosigners)
 
     @property
     def named_wallets(self) -> tuple[bytes, ...]:
-        """The ids of the FROST wallets that its leaves name."""
+        """The ids of the FROST wallets that the recovery leaves refer to."""
         return tuple(leaf.wallet for leaf in self.leaves if leaf.kind == "frost")
 
     def participant(self, identity: bytes) -> int | None:
-        """The participant index of a member; None for anybody else."""
+        """Return the participant index of the member with this identity key, or None if it is not a member."""
         for index, member in enumerate(self.members):
             if member.identity == identity:
                 return index
         return None
 
     def participants(self, identities: Iterable[bytes]) -> frozenset[int]:
-        """The participant indexes of those who are members."""
+        """Return the participant indexes of these identity keys, ignoring non-members."""
         wanted = set(identities)
         return frozenset(i for i, member in enumerate(self.members) if member.identity in wanted)
 
 
 def check_charter(charter: Charter, roster: Roster) -> None:
-    """Raises RosterError unless the charter fits the roster: members, their own keys, a sound scheme and leaves."""
+    """Raise RosterError unless the members and their keys match the roster and the scheme and leaves are valid."""
     if charter.version != ROSTER_VERSION:
-        raise RosterError(f"charter version {charter.version}; this program reads version {ROSTER_VERSION}")
+        raise RosterError(
+            f"unsupported charter version {charter.version}; this program reads version {ROSTER_VERSION}"
+        )
     if (charter.cluster_id, charter.network) != (roster.cluster_id, roster.network):
-        raise RosterError("the charter is about another cluster or network")
+        raise RosterError("the charter is for another cluster or network")
     distinct("member", (member.identity for member in charter.members))
     for member in charter.members:
         node = roster.node(member.identity)
@@ -143,32 +150,33 @@ def check_charter(charter: Charter, roster: Roster) -> None:
         except ValueError as error:
             raise RosterError(str(error)) from None
         if keys != (member.host_pubkey, member.signing_pubkey):
-            raise RosterError(f"the host key or signing key of {node.name} is not the one in the roster")
+            raise RosterError(f"the host key or signing key of {node.name} does not match the roster")
     _check_outsiders(charter, roster)
-    _check_main_way(charter)
+    _check_main_route(charter)
     distinct("leaf", (leaf.name for leaf in charter.leaves))
     for leaf in charter.leaves:
         _check_leaf(charter, leaf)
     if charter.scheme == MUSIG2_SCHEME and _descriptor_chars(charter) > MAX_RECOVERY_BYTES:
         raise RosterError(
-            "its descriptor would be too long to back up: fewer quorums, or shorter key origins"
+            "the wallet's descriptor would be too long to back up; use fewer quorums or shorter key origins"
         )
 
 
 def _descriptor_chars(charter: Charter) -> int:
-    """How long the descriptor is at most, which is a MuSig2 wallet's recovery data: each quorum names all its keys."""
+    """Return an upper bound on the length of the descriptor, which is a MuSig2 wallet's recovery data."""
     outside = (
         len(out.key) + 1 + (0 if out.key.startswith("[") else _ORIGIN_CHARS) for out in charter.outsiders
     )
     keys = [*[_NODE_KEY_CHARS] * charter.n, *outside]
     quorums = comb(len(charter.cosigners), charter.t)
-    times = quorums * charter.t // len(charter.cosigners)  # in so many quorums each of them stands
+    # the number of quorums that list each cosigner's key
+    times = quorums * charter.t // len(charter.cosigners)
     leaves = sum(_SCRIPT_CHARS + sum(keys[i] + _STEPS_CHARS for i in leaf.keys) for leaf in charter.leaves)
     return quorums * _SCRIPT_CHARS + times * sum(keys[i] for i in charter.cosigners) + leaves
 
 
 def outsider_keys(charter: Charter) -> tuple[ExtendedKey, ...]:
-    """The extended keys of the outsiders; ValueError for one that cannot be read."""
+    """Parse the outsiders' extended keys. Raise ValueError if one is invalid."""
     return tuple(_outsider_key(outsider, charter) for outsider in charter.outsiders)
 
 
@@ -176,7 +184,7 @@ def _outsider_key(outsider: Outsider, charter: Charter) -> ExtendedKey:
     try:
         return ExtendedKey.parse(outsider.key, Network(charter.network))
     except ValueError as error:
-        raise ValueError(f"the key of {outsider.name}: {error}") from None
+        raise ValueError(f"invalid key for {outsider.name}: {error}") from None
 
 
 def _check_outsiders(charter: Charter, roster: Roster) -> None:
@@ -191,49 +199,53 @@ def _check_outsiders(charter: Charter, roster: Roster) -> None:
     used = {index for leaf in charter.leaves for index in leaf.keys} | set(charter.cosigners)
     for i, outsider in enumerate(charter.outsiders):
         if charter.n + i not in used:
-            raise RosterError(f"{outsider.name} neither cosigns nor stands in a leaf")
+            raise RosterError(f"outsider {outsider.name} neither cosigns nor appears in a recovery leaf")
 
 
-def _check_main_way(charter: Charter) -> None:
+def _check_main_route(charter: Charter) -> None:
     count = len(charter.cosigners)
     if charter.scheme != MUSIG2_SCHEME:
         if count > charter.n or charter.favourite:
             raise RosterError(
-                f"scheme {charter.scheme} has neither cosigning outsiders nor a favourite quorum; musig2 has"
+                f"scheme {charter.scheme} supports neither cosigning outsiders nor a favourite quorum; use musig2"
             )
         if not 1 <= charter.t <= charter.n:
-            raise RosterError(f"threshold {charter.t} of {charter.n} members")
+            raise RosterError(f"invalid threshold {charter.t} of {charter.n} members")
         return
     if not 2 <= charter.t <= count:
         raise RosterError(f"a MuSig2 wallet needs 2 to {count} signers of {count}, not {charter.t}")
     if charter.t <= count - charter.n:
-        raise RosterError(f"the outsiders alone could sign: more than {charter.t - 1} of them cosign")
+        raise RosterError(
+            f"the outsiders alone could sign; with threshold {charter.t}, at most {charter.t - 1} may cosign"
+        )
     if comb(count, charter.t) > MAX_QUORUMS:
         raise RosterError(
             f"{charter.t} of {count} makes {comb(count, charter.t)} quorums, and a tree has at most {MAX_QUORUMS}"
         )
     if not charter.is_tree:
         if charter.favourite:
-            raise RosterError("where all must sign there is no favourite quorum")
-    elif not _rising(charter.favourite, charter.cosigners) or len(charter.favourite) != charter.t:
-        raise RosterError(f"the favourite quorum is {charter.t} different cosigners, in order")
+            raise RosterError("a wallet in which all must sign cannot have a favourite quorum")
+    elif not _is_sorted_subset(charter.favourite, charter.cosigners) or len(charter.favourite) != charter.t:
+        raise RosterError(f"the favourite quorum must list {charter.t} different cosigners, in order")
 
 
 def _check_leaf(charter: Charter, leaf: LeafPlan) -> None:
     everyone = range(charter.n + len(charter.outsiders))
     if leaf.older and leaf.after:
-        raise RosterError(f"leaf {leaf.name} has two lock times")
+        raise RosterError(f"leaf {leaf.name} has two lock times; set only one of older and after")
     if leaf.older and not 1 <= leaf.older & ~OLDER_IS_TIME <= 0xFFFF:
-        raise RosterError(f"leaf {leaf.name}: older is 1 to 65535 blocks, or as many units of 512 seconds")
+        raise RosterError(f"leaf {leaf.name}: older must be 1 to 65535 blocks or units of 512 seconds")
     if leaf.kind == "frost":
         if leaf.keys or len(leaf.thresh_pk) != 33 or leaf.wallet in {NO_ID, charter.wallet_id}:
-            raise RosterError(f"leaf {leaf.name} names no other FROST wallet")
+            raise RosterError(f"leaf {leaf.name} must refer to another FROST wallet")
         return
     counts = {"pk": (1, 1, 1), "multi": (2, leaf.needed, 16), "musig": (2, len(leaf.keys), 16)}
     least, needed, most = counts[leaf.kind]
     sound = least <= len(leaf.keys) <= most and 1 <= leaf.needed == needed <= len(leaf.keys)
-    if not sound or not _rising(leaf.keys, everyone) or leaf.wallet != NO_ID or leaf.thresh_pk:
-        raise RosterError(f"leaf {leaf.name}: {leaf.needed} of participants {leaf.keys} makes no {leaf.kind}")
+    if not sound or not _is_sorted_subset(leaf.keys, everyone) or leaf.wallet != NO_ID or leaf.thresh_pk:
+        raise RosterError(
+            f"leaf {leaf.name}: {leaf.needed} of participants {leaf.keys} is not a valid {leaf.kind} leaf"
+        )
     if comb(len(leaf.keys), leaf.needed) > MAX_QUORUMS:
         raise RosterError(f"leaf {leaf.name} has more than {MAX_QUORUMS} quorums")
     outside = sum(index >= charter.n for index in leaf.keys)
@@ -241,5 +253,5 @@ def _check_leaf(charter: Charter, leaf: LeafPlan) -> None:
         raise RosterError(f"leaf {leaf.name} lets outsiders alone spend at once: give it a lock time")
 
 
-def _rising(chosen: tuple[int, ...], known: Iterable[int]) -> bool:
+def _is_sorted_subset(chosen: tuple[int, ...], known: Iterable[int]) -> bool:
     return list(chosen) == sorted(set(chosen) & set(known))

@@ -1,4 +1,4 @@
-"""A charter in words: who takes part, by which ways the wallet can be spent, and from when on."""
+"""Describes a charter for the user: its participants, its spending routes and their timelocks."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 _BLOCKS_PER_DAY = 144
 
 NONE_KNOWN: Mapping[bytes, int] = MappingProxyType({})
-"""No other wallet's threshold is known here."""
+"""The default for `thresholds`: no other wallet's threshold is known."""
 
 
 def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
-    """The names of the participants: nodes as the roster has them, then outsiders."""
+    """Return the participants' names in index order: the nodes' roster names, then the outsiders."""
     nodes = (roster.name_of(member.identity) for member in charter.members)
     return (*nodes, *(outsider.name for outsider in charter.outsiders))
 
@@ -25,9 +25,10 @@ def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
 def charter_lines(
     charter: Charter, roster: Roster, thresholds: Mapping[bytes, int] = NONE_KNOWN
 ) -> tuple[str, ...]:
-    """What an owner must know before they say yes, beside the words: outsiders, the favourite quorum, each leaf.
+    """Describe the outsiders, the favourite quorum and each recovery leaf, for an owner to review before
+    approving.
 
-    `thresholds` are those of the wallets known here, by wallet id, of which a leaf may name one.
+    `thresholds` maps the ids of known wallets, which a leaf may refer to, to their thresholds.
     """
     names = participant_names(charter, roster)
     lines = [
@@ -44,9 +45,10 @@ def charter_lines(
 
 
 def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
-    """Said of a leaf that lets fewer sign, at once or unseen; "" of any other.
+    """Return a warning if the leaf needs fewer signers than the wallet's threshold, or else "".
 
-    Of a leaf that names another wallet nobody sees how many sign there, so it is said whenever it opens.
+    A timelock suppresses the warning, except on a leaf that refers to another wallet, because the charter does
+    not show that wallet's threshold.
     """
     if leaf.kind == "frost":
         needed = thresholds.get(leaf.wallet, charter.t)
@@ -57,13 +59,13 @@ def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, in
 
 
 def leaf_warnings(charter: Charter, thresholds: Mapping[bytes, int]) -> dict[str, str]:
-    """The warnings about a wallet's leaves, by the leaf's name."""
-    told = {leaf.name: leaf_warning(charter, leaf, thresholds) for leaf in charter.leaves}
-    return {name: text for name, text in told.items() if text}
+    """Return the warnings for a wallet's recovery leaves, by leaf name."""
+    warnings = {leaf.name: leaf_warning(charter, leaf, thresholds) for leaf in charter.leaves}
+    return {name: text for name, text in warnings.items() if text}
 
 
 def leaf_line(leaf: LeafPlan, names: tuple[str, ...]) -> str:
-    """One recovery leaf in words."""
+    """Describe in one line who can spend by a recovery leaf, and when."""
     match leaf.kind:
         case "frost":
             who = f"the quorum of wallet {leaf.wallet.hex()[:16]}"
@@ -76,7 +78,7 @@ def leaf_line(leaf: LeafPlan, names: tuple[str, ...]) -> str:
 
 
 def lock_words(older: int, after: int) -> str:
-    """A lock time in words."""
+    """Describe a relative (`older`) or absolute (`after`) timelock in plain English."""
     if older & OLDER_IS_TIME:
         return f"coins that are {(older & 0xFFFF) * 512 / 86_400:.1f} days old"
     if older:

@@ -1,4 +1,4 @@
-"""FROST as a scheme of the cluster: BIP 445 signing over a ChillDKG key. A thin adapter over `frost`."""
+"""The FROST scheme: BIP 445 signing with a ChillDKG key. A thin adapter over the `frost` package."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ SPEC = "BIP445/0.12.1 ChillDKG/0.3.0"
 
 
 class FrostNonces:
-    """One batch: a `SignerSession` per signing task."""
+    """A batch of secret nonces, held as one `SignerSession` per signing task."""
 
     def __init__(
         self,
@@ -69,12 +69,12 @@ class FrostNonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """The partial signatures, each verified by this signer itself before it leaves (against fault attacks)."""
+        """Return one partial signature per task and wipe the nonces. Each is verified first, against fault attacks."""
         try:
             if tuple(tasks) != self._tasks:
-                raise ValueError("the nonces were made for other tasks")
+                raise ValueError("the nonces were generated for different signing tasks")
             if any(len(signer.pubnonces) != len(self._sessions) for signer in signers):
-                raise ValueError("not one nonce per signing task")
+                raise ValueError("expected one nonce per signing task")
             chosen = self._key.signers([self._ids[signer.participant] for signer in signers])
             return tuple(
                 session.sign(
@@ -83,21 +83,21 @@ class FrostNonces:
                 for i, session in enumerate(self._sessions)
             )
         except (ProtocolError, KeyError) as error:
-            raise ValueError(f"the order makes no session: {error}") from None
+            raise ValueError(f"invalid signing session: {error}") from None
         finally:
             self.wipe()
 
     def wipe(self) -> None:
-        """Destroy every nonce that is still unused."""
+        """Wipe all unused nonces."""
         for session in self._sessions:
             session.wipe()
 
 
 class FrostShare:
-    """A secret share, proven to fit its public share.
+    """A secret share that was verified against its public share.
 
     Args:
-        ids: which FROST participant each participant of the wallet is; by default the same.
+        ids: maps the wallet's participant indexes to FROST ids. The default is the identity mapping.
     """
 
     def __init__(self, share: KeyShare, ids: Mapping[int, int] | None = None) -> None:
@@ -107,28 +107,28 @@ class FrostShare:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> FrostNonces:
-        """Fresh nonces, each from its own 32 bytes of the entropy."""
+        """Generate one nonce per task, each from its own 32 bytes derived from `entropy`."""
         if tasks is None or len(tasks) != count:
-            raise ValueError("a FROST wallet's tasks do not depend on who signs")
+            raise ValueError("FROST needs all signing tasks before it generates nonces")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> NonceAhead:
-        """A nonce that is bound to this share alone."""
+        """Derive a nonce from `seed` before the message is known. It is bound only to this share."""
         return NonceAhead(self._share, self._ids, seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Sign after all others have committed, without state."""
+        """Sign statelessly, after all other signers have committed to their nonces."""
         return sign_last(self._share, self._ids, others, tasks, entropy)
 
     def under(self, ids: Mapping[int, int]) -> FrostShare:
-        """The same share in a wallet whose participants are numbered otherwise."""
+        """Return this share for use in a wallet that numbers its participants differently."""
         return FrostShare(self._share, ids)
 
 
 class FrostDealing:
-    """A ChillDKG participant between its steps."""
+    """A participant's state between the steps of ChillDKG."""
 
     def __init__(self, charter: Charter, host_key: SecretScalar, entropy: bytes) -> None:
         params = _params(charter)
@@ -138,38 +138,38 @@ class FrostDealing:
         self._error: UnknownFaultyParticipantOrCoordinatorError | None = None
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """ChillDKG participant_step2: the point of no return."""
+        """Run ChillDKG `participant_step2` and return the reply. Once it is sent, others may complete the key."""
         try:
             self._state2, answer = participant_step2(self._host_key, self._state1, message, entropy)
         except UnknownFaultyParticipantOrCoordinatorError as error:
             self._error = error if error.inv_data is not None else None
             raise KeygenTrouble("keygen-investigate", investigate=self._error is not None) from None
         except (ProtocolError, ValueError) as error:
-            raise _trouble("keygen-message", error) from None
+            raise _keygen_error("keygen-message", error) from None
         return answer
 
     def finish(self, message: bytes) -> bytes:
-        """ChillDKG participant_finalize; the share itself comes from recovery, as after any restart."""
+        """Run ChillDKG `participant_finalize` and return the recovery data, from which the share is derived later."""
         if self._state2 is None:
             raise KeygenTrouble("keygen-lost")
         try:
             output, recovery_data = participant_finalize(self._state2, message)
         except (ProtocolError, ValueError) as error:
-            raise _trouble("keygen-certificate", error) from None
+            raise _keygen_error("keygen-certificate", error) from None
         output.secshare.wipe()
         return bytes(recovery_data)
 
     def investigate(self, message: bytes) -> KeygenTrouble:
-        """ChillDKG participant_investigate."""
+        """Run ChillDKG `participant_investigate` and return the error that identifies the faulty party."""
         if self._error is None:
             return KeygenTrouble("keygen-nothing-to-investigate")
         try:
             participant_investigate(self._error, message)
         except (ProtocolError, ValueError) as error:
-            return _trouble("keygen-investigated", error)
+            return _keygen_error("keygen-investigated", error)
 
     def wipe(self) -> None:
-        """Let go of every state; the host key is not this object's to wipe."""
+        """Wipe the session state. The host key belongs to the caller and is left intact."""
         if self._state2 is not None:
             self._state2.wipe()
         if self._error is not None and self._error.inv_data is not None:
@@ -178,7 +178,7 @@ class FrostDealing:
 
 
 class FrostGathering:
-    """The coordinator's side of one ChillDKG session; all of it is public and can be made again from messages."""
+    """The coordinator's side of a ChillDKG session. Its state is public and can be rebuilt from the messages."""
 
     def __init__(self, charter: Charter, messages: Sequence[bytes]) -> None:
         self._params = _params(charter)
@@ -188,29 +188,29 @@ class FrostGathering:
                 coordinator_check_msg1(message, self._params, participant)
             self._state, self._message = coordinator_step1(messages, self._params)
         except (ProtocolError, ValueError) as error:
-            raise _trouble("keygen-first-message", error) from None
+            raise _keygen_error("keygen-first-message", error) from None
 
     def message(self, participant: int) -> bytes:
-        """The coordinator's first message; ChillDKG sends everybody the same."""
+        """Return the coordinator's first message, which in ChillDKG is the same for every participant."""
         del participant
         return self._message
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
-        """ChillDKG coordinator_finalize."""
+        """Run ChillDKG `coordinator_finalize` and return the certificate and the recovery data."""
         try:
             certificate, _, recovery_data = coordinator_finalize(self._state, messages)
         except (ProtocolError, ValueError) as error:
-            raise _trouble("keygen-second-message", error) from None
+            raise _keygen_error("keygen-second-message", error) from None
         return certificate, bytes(recovery_data)
 
     def investigation(self, participant: int) -> bytes:
-        """ChillDKG coordinator_investigate, for one participant."""
+        """Return the ChillDKG `coordinator_investigate` message for one participant."""
         return coordinator_investigate_for(self._messages, self._params, participant)
 
 
 @lru_cache(maxsize=4096)
 def _points(pubnonce: bytes) -> tuple[Point, Point]:
-    """A public nonce is parsed as it comes, and needed again to add up; only valid ones are kept."""
+    """Parse a public nonce. Valid ones are cached, because each is needed on receipt and again for aggregation."""
     return read_pubnonce(pubnonce, 0)
 
 
@@ -222,7 +222,7 @@ def _read_once(pubnonce: bytes, signer_id: int) -> tuple[Point, Point]:
 
 
 class FrostGroup:
-    """A threshold key for sessions; `ids` says which FROST participant each signer is."""
+    """The public side of FROST signing with one threshold key. `ids` maps participant indexes to FROST ids."""
 
     gives_nonces = True
 
@@ -231,12 +231,12 @@ class FrostGroup:
         self._ids = ids
 
     def point(self, participants: Sequence[int]) -> Point:
-        """The threshold key, no matter who signs."""
+        """Return the threshold public key, which is the same for every set of signers."""
         del participants
         return self._key.thresh_pk
 
     def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
-        """Two points each; their sum is nobody's business here."""
+        """Return True if every public nonce is two valid points. Their sum is not checked."""
         try:
             for pubnonce in pubnonces:
                 _points(pubnonce)
@@ -247,7 +247,7 @@ class FrostGroup:
     def check(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> None:
-        """Verify each partial signature that is here. Raises Blame."""
+        """Verify each partial signature in `psigs`. Raise Blame for invalid ones."""
         for i, session in enumerate(self._sessions(signers, tasks)):
             self._add(session, psigs, i)
             wrong = tuple(p for p in sorted(psigs) if not session.verify(self._ids[p]))
@@ -257,7 +257,7 @@ class FrostGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """One verified signature per task; partial signatures are looked at one by one only on failure."""
+        """Return one verified signature per task. Partial signatures are checked individually only if that fails."""
         signatures = []
         for i, session in enumerate(self._sessions(signers, tasks)):
             self._add(session, psigs, i)
@@ -284,7 +284,7 @@ class FrostGroup:
         for participant, parts in psigs.items():
             try:
                 session.add(self._ids[participant], parts[i])
-            except ValueError:  # of another size
+            except ValueError:  # wrong length
                 raise Blame((participant,)) from None
             except InvalidContributionError as error:
                 raise self._blame(error) from None
@@ -294,19 +294,22 @@ class FrostGroup:
 
 
 class FrostKey:
-    """A finished key's public half: validated once, so that sessions check nothing again."""
+    """The public part of a finished FROST key, validated once so that signing sessions need not repeat the checks."""
 
     def __init__(self, charter: Charter, recovery_data: bytes) -> None:
         try:
             public, params = coordinator_recover(recovery_data)
             if (params.t, params.hostpubkeys) != (charter.t, _params(charter).hostpubkeys):
-                raise ValueError("the recovery data is of other members or another threshold")
+                raise ValueError(
+                    "the recovery data has different members or a different threshold than the charter"
+                )
             self._key = validate_threshold_info(ThresholdInfo(charter.t, public.thresh_pk, public.pubshares))
         except (ProtocolError, ValueError) as error:
-            raise _trouble("recovery-data", error) from None
+            raise _keygen_error("recovery-data", error) from None
         self._params = params
         self._recovery_data = recovery_data
-        # The certificate is left out: signatures can be made in more than one way, the transcript cannot.
+        # Exclude the certificate: the transcript is unique, but more than one set of signatures is valid for
+        # it.
         transcript = recovery_data[: -64 * charter.n]
         chain_code = wallet_chain_code(public.thresh_pk, transcript)
         self.wallet_key = WalletKey(ExtendedKey(public.thresh_pk, chain_code))
@@ -315,69 +318,69 @@ class FrostKey:
 
     @property
     def threshold_key(self) -> ThresholdKey:
-        """The validated key, for shares of it."""
+        """The validated threshold key, needed to construct a `KeyShare`."""
         return self._key
 
     def group(self, ids: Mapping[int, int]) -> FrostGroup:
-        """The key for sessions."""
+        """Return the signing group for this key. `ids` maps participant indexes to FROST ids."""
         return FrostGroup(self._key, ids)
 
     def check(self, public: PublicWallet) -> None:
-        """Nothing: ChillDKG's transcript says what the key is, and all else follows from the charter."""
+        """Do nothing: the ChillDKG transcript determines the key, and the charter determines the rest."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """ChillDKG recovery acknowledgement of one participant."""
+        """Return True if `ack` is the participant's valid ChillDKG recovery acknowledgement."""
         return recovery_ack_verify(self._params, self._recovery_data, participant, ack)
 
 
 class Frost:
-    """The scheme itself."""
+    """The FROST implementation of `Scheme` and `SecretScheme`."""
 
     name = NAME
     spec = SPEC
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> FrostGathering:
-        """Begin the coordinator's side with everybody's first messages. Raises KeygenTrouble."""
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
         del known
         return FrostGathering(charter, messages)
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> FrostKey:
-        """Check recovery data whole against its charter, in public. Raises KeygenTrouble."""
+        """Validate recovery data against the charter and return the public key, or raise KeygenTrouble."""
         return FrostKey(charter, recovery_data)
 
     def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> FrostDealing:
-        """Begin a participant's side; `entropy` is 32 fresh random bytes. Raises KeygenTrouble."""
+        """Start a participant's side of key generation, or raise KeygenTrouble. `entropy` is 32 fresh random bytes."""
         del known
         try:
             return FrostDealing(charter, secrets.host_key, entropy)
         except (ProtocolError, ValueError) as error:
-            raise _trouble("keygen-start", error) from None
+            raise _keygen_error("keygen-start", error) from None
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> FrostShare:
-        """This participant's share, from its host key and the recovery data. Raises KeygenTrouble."""
+        """Derive this participant's share from its host key and the recovery data, or raise KeygenTrouble."""
         key, host_key = FrostKey(charter, recovery_data), secrets.host_key
         try:
             output, params = participant_recover(host_key, recovery_data)
             participant = params.participant_id(host_key.point().to_bytes())
             return FrostShare(KeyShare(key.threshold_key, participant, output.secshare))
         except (ProtocolError, ValueError) as error:
-            raise _trouble("recovery-data", error) from None
+            raise _keygen_error("recovery-data", error) from None
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """This participant's acknowledgement that a copy of the recovery data exists (64 bytes)."""
+        """Sign this participant's 64-byte acknowledgement that the recovery data is backed up."""
         return participant_recovery_ack_sign(secrets.host_key, recovery_data, _params(charter), entropy)
 
 
 FROST = Frost()
-"""The one instance; it has no state."""
+"""The shared, stateless instance."""
 
 
 def _params(charter: Charter) -> SessionParams:
     return SessionParams([member.host_pubkey for member in charter.members], charter.t)
 
 
-def _trouble(code: str, error: ProtocolError | ValueError) -> KeygenTrouble:
-    """Trouble under our code; where the finding is only "this one or the coordinator", the code says so."""
+def _keygen_error(code: str, error: ProtocolError | ValueError) -> KeygenTrouble:
+    """Convert an error to KeygenTrouble. The code ends in `-or-coordinator` if the coordinator may be at fault."""
     if not isinstance(error, ProtocolError):
         return KeygenTrouble(code)
     return KeygenTrouble(f"{code}-or-coordinator" if error.unsure else code, error.culprits)

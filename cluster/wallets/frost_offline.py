@@ -1,4 +1,4 @@
-"""FROST at a device without network: it signs last, or with a nonce that it made ahead."""
+"""FROST signing on an air-gapped signer, which either signs last or uses a pregenerated nonce."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ def sign_last(
     tasks: Sequence[SigningTask],
     entropy: bytes,
 ) -> Part:
-    """BIP 445 DeterministicSign for each task, with fresh randomness mixed in; ValueError when it is not a session."""
+    """Run BIP 445 DeterministicSign for each task, with fresh randomness. Raise ValueError for an invalid session."""
     if any(len(other.pubnonces) != len(tasks) for other in others):
-        raise ValueError("not one nonce per signing task")
+        raise ValueError("expected one nonce per signing task")
     try:
         theirs = [ids[other.participant] for other in others]
         signers = share.key.signers([*theirs, share.signer_id])
@@ -36,12 +36,12 @@ def sign_last(
             for i, task in enumerate(tasks)
         ]
     except (ProtocolError, KeyError) as error:
-        raise ValueError(f"these make no session: {error}") from None
+        raise ValueError(f"invalid signing session: {error}") from None
     return tuple(pubnonce for pubnonce, _ in signed), tuple(psig for _, psig in signed)
 
 
 class NonceAhead:
-    """One nonce that is bound to the share alone."""
+    """A pregenerated nonce, bound to the share but not to a message."""
 
     def __init__(self, share: KeyShare, ids: Mapping[int, int], seed: bytes) -> None:
         self._share = share
@@ -50,7 +50,7 @@ class NonceAhead:
         self.pubnonces = (pubnonce,)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """The partial signature of one task."""
+        """Return the partial signature for exactly one task, and wipe the nonce."""
         try:
             [task], key = tasks, self._share.key
             pubnonces = {self._ids[signer.participant]: signer.pubnonces[0] for signer in signers}
@@ -58,10 +58,10 @@ class NonceAhead:
             session = SignerSession(self._share, tweaked, task.sighash, self._secnonce)
             return (session.sign(key.signers(list(pubnonces)), pubnonces),)
         except (ProtocolError, KeyError) as error:
-            raise ValueError(f"these make no session: {error}") from None
+            raise ValueError(f"invalid signing session: {error}") from None
         finally:
             self.wipe()
 
     def wipe(self) -> None:
-        """Destroy it."""
+        """Wipe the secret nonce."""
         self._secnonce.wipe()

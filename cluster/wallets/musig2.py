@@ -1,7 +1,7 @@
-"""MuSig2 as a scheme of the cluster: BIP 327 signing with the nodes' own keys. A thin adapter over `musig2`.
+"""The MuSig2 scheme: BIP 327 signing with the nodes' own keys. A thin adapter over the `musig2` package.
 
-There is nothing to generate: the keys stand in the roster, and everything follows from the charter. The ceremony
-is the same all the same, and each step shows that all members computed one descriptor and one set of addresses.
+No key needs generating, because the keys are in the roster and the charter determines the rest. The members
+still run the key generation rounds, to confirm that they all computed the same descriptor and addresses.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ SPEC = "BIP327/1.0.3 BIP328 BIP390"
 
 
 class Musig2Keys:
-    """The participants' signing keys, and the aggregate of whichever of them sign together."""
+    """The participants' public signing keys, with a cache of the aggregate key of each signer set."""
 
     def __init__(self, pubkeys: Mapping[int, bytes]) -> None:
         self._pubkeys = dict(pubkeys)
@@ -38,16 +38,18 @@ class Musig2Keys:
 
     @property
     def everybody(self) -> AggregateKey:
-        """The aggregate key of all of them."""
+        """The aggregate key of all participants."""
         return self.of([Signer(participant, ()) for participant in self._pubkeys])[0]
 
     def of(self, signers: Sequence[Signer]) -> tuple[AggregateKey, tuple[int, ...]]:
-        """The aggregate key of these signers and their order in it; ValueError for a stranger."""
+        """Return the signers' aggregate key and their order in it. Raise ValueError for an unknown or repeated
+        signer.
+        """
         chosen = frozenset(signer.participant for signer in signers)
         if chosen not in self._known:
-            strangers = chosen - self._pubkeys.keys()
-            if strangers or len(chosen) != len(signers):
-                raise ValueError("a signer is no participant of this key, or stands twice")
+            unknown = chosen - self._pubkeys.keys()
+            if unknown or len(chosen) != len(signers):
+                raise ValueError("a signer is not a participant of this key, or is listed twice")
             by_key = {self._pubkeys[participant]: participant for participant in chosen}
             ordered = key_sort(list(by_key))
             self._known[chosen] = AggregateKey.of(ordered), tuple(by_key[key] for key in ordered)
@@ -55,15 +57,16 @@ class Musig2Keys:
 
 
 def ordered_nonces(signers: Sequence[Signer], order: Sequence[int], i: int) -> list[bytes]:
-    """Everybody's public nonce for the i-th task, in the order of the aggregate key."""
+    """Return each signer's public nonce for task `i`, in the key order of the aggregate key."""
     by_participant = {signer.participant: signer.pubnonces for signer in signers}
     return [by_participant[participant][i] for participant in order]
 
 
 class Musig2Nonces:
-    """One batch: a `SignerSession` per signing task, bound to key and message where the tasks are known already.
+    """A batch of secret nonces, held as one `SignerSession` per signing task.
 
-    They are where everybody must sign: n of n, or a leaf. In a tree of quorums who signs decides both.
+    The nonces are bound to the key and message if the tasks are known in advance, which is the case when
+    everyone must sign (n-of-n, or a leaf). In a quorum tree, both depend on who signs.
     """
 
     def __init__(
@@ -91,29 +94,29 @@ class Musig2Nonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """The partial signatures, each verified by this signer itself before it leaves."""
+        """Return one partial signature per task, each verified first, and wipe the nonces."""
         try:
             counts = {len(tasks), *(len(signer.pubnonces) for signer in signers)}
             if counts != {len(self._sessions)}:
-                raise ValueError("not one nonce per signing task")
+                raise ValueError("expected one nonce per signing task")
             key, order = self._keys.of(signers)
             return tuple(
                 session.sign(key, ordered_nonces(signers, order, i), tweaks=task.tweaks, msg=task.sighash)
                 for i, (session, task) in enumerate(zip(self._sessions, tasks, strict=True))
             )
         except ProtocolError as error:
-            raise ValueError(f"the order makes no session: {error}") from None
+            raise ValueError(f"invalid signing session: {error}") from None
         finally:
             self.wipe()
 
     def wipe(self) -> None:
-        """Destroy every nonce that is still unused."""
+        """Wipe all unused nonces."""
         for session in self._sessions:
             session.wipe()
 
 
 class Musig2Share:
-    """A participant's own signing key, in whatever aggregate it signs."""
+    """A participant's secret signing key, usable in any aggregate key that includes it."""
 
     def __init__(self, secret: SecretScalar, pubkeys: Mapping[int, bytes]) -> None:
         self._share = KeyShare(secret)
@@ -122,22 +125,22 @@ class Musig2Share:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> Musig2Nonces:
-        """Fresh nonces, each from its own 32 bytes of the entropy."""
+        """Generate `count` nonces, each from its own 32 bytes derived from `entropy`."""
         return Musig2Nonces(self._share, self._keys, count, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> Musig2Nonces:
-        """A nonce that is bound to this key alone."""
+        """Derive a nonce from `seed` before the message is known. It is bound only to this key."""
         return self.nonces(1, None, b"ahead", seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """libsecp256k1 has no DeterministicSign: fresh nonces are made and used up in this one call."""
+        """Generate fresh nonces and sign with them in one call, because libsecp256k1 has no DeterministicSign."""
         return at_once(self.nonces(len(tasks), None, bound_to(others, tasks), entropy), me, others, tasks)
 
 
 class Musig2Group:
-    """The public keys for sessions: any set that the wallet admits signs as one key."""
+    """The public side of MuSig2 signing. Each signer set that the wallet allows has its own aggregate key."""
 
     gives_nonces = True
 
@@ -145,11 +148,11 @@ class Musig2Group:
         self._keys = Musig2Keys(pubkeys)
 
     def point(self, participants: Sequence[int]) -> Point:
-        """The aggregate of exactly these."""
+        """Return the aggregate public key of exactly these participants."""
         return self._keys.of([Signer(participant, ()) for participant in participants])[0].point
 
     def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
-        """Two points each."""
+        """Return True if every public nonce is two valid points."""
         try:
             for pubnonce in pubnonces:
                 read_pubnonce(pubnonce)
@@ -160,7 +163,7 @@ class Musig2Group:
     def check(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> None:
-        """Verify each partial signature that is here. Raises Blame."""
+        """Verify each partial signature in `psigs`. Raise Blame for invalid ones."""
         for i, task in enumerate(tasks):
             session, order = self._session(signers, task, i)
             self._add(session, order, psigs, i)
@@ -171,7 +174,7 @@ class Musig2Group:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """One verified signature per task; partial signatures are looked at one by one only on failure."""
+        """Return one verified signature per task. Partial signatures are checked individually only if that fails."""
         signatures = []
         for i, task in enumerate(tasks):
             session, order = self._session(signers, task, i)
@@ -209,72 +212,74 @@ class Musig2Group:
 
 
 class Musig2Dealing:
-    """A member's part in the ceremony: it says which descriptor it computed, and hears that all say the same."""
+    """A member's side of key generation: it sends the hash of its descriptor and checks that all others match."""
 
     def __init__(self, descriptor: str, n: int) -> None:
-        """`n` is how many members say so."""
+        """Prepare the first message. `n` is the number of members."""
         self._descriptor = descriptor.encode()
         self._n = n
-        self.message1 = _seen(self._descriptor)
+        self.message1 = _descriptor_hash(self._descriptor)
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """The same again, now that everybody's is known to be the same."""
+        """Check that all members sent the same descriptor hash, and return that hash again."""
         del entropy
         self._compare(message)
         return self.message1
 
     def finish(self, message: bytes) -> bytes:
-        """The descriptor, which is all there is to keep beside charter and roster."""
+        """Check the members' hashes again and return the descriptor, which serves as the recovery data."""
         self._compare(message)
         return self._descriptor
 
     def _compare(self, message: bytes) -> None:
-        if len(message) != 32 * self._n:  # a liar could have thousands named, in a letter too long to be sent
+        # Otherwise a malicious coordinator could cause thousands of culprits, too many to report in one
+        # message.
+        if len(message) != 32 * self._n:
             raise KeygenTrouble("keygen-descriptor-or-coordinator")
         others = tuple(i for i in range(self._n) if message[32 * i : 32 * i + 32] != self.message1)
         if others:
             raise KeygenTrouble("keygen-descriptor-or-coordinator", others)
 
     def investigate(self, message: bytes) -> KeygenTrouble:
-        """There is nothing to find out: who differs was said at once."""
+        """Report that there is nothing to investigate: a mismatch already identifies the members who differ."""
         del message
         return KeygenTrouble("keygen-nothing-to-investigate")
 
     def wipe(self) -> None:
-        """Nothing here is secret."""
+        """Do nothing, as this object holds no secrets."""
 
 
 class Musig2Gathering:
-    """The coordinator's side: it compares what the members computed with what it computed itself."""
+    """The coordinator's side of key generation: it compares each member's descriptor hash with its own."""
 
     def __init__(self, descriptor: str, messages: Sequence[bytes]) -> None:
         self._descriptor = descriptor.encode()
         self._joined = self._join(messages)
 
     def _join(self, messages: Sequence[bytes]) -> bytes:
-        wanted = _seen(self._descriptor)
+        wanted = _descriptor_hash(self._descriptor)
         others = tuple(i for i, message in enumerate(messages) if message != wanted)
         if others:
             raise KeygenTrouble("keygen-descriptor", others)
         return b"".join(messages)
 
     def message(self, participant: int) -> bytes:
-        """What every member said."""
+        """Return the concatenated descriptor hashes of all members."""
         del participant
         return self._joined
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
-        """What every member said at last, and the descriptor."""
+        """Check the members' second messages, and return their concatenation and the descriptor."""
         return self._join(messages), self._descriptor
 
     def investigation(self, participant: int) -> bytes:
-        """Nothing: nobody asks."""
+        """Return an empty message, as MuSig2 members never request an investigation."""
         del participant
         return b""
 
 
 class Musig2Key:
-    """A MuSig2 wallet's public half."""
+    """The public part of a MuSig2 wallet's key."""
 
     def __init__(self, charter: Charter, recovery_data: bytes) -> None:
         self._charter = charter
@@ -284,42 +289,44 @@ class Musig2Key:
         self.threshold = charter.t
 
     def group(self, ids: Mapping[int, int]) -> Musig2Group:
-        """The keys for sessions."""
+        """Return the signing group. `ids` maps each signer's index to its participant index in this wallet."""
         keys = participant_keys(self._charter)
         return Musig2Group({participant: keys[own].public_key for participant, own in ids.items()})
 
     def check(self, public: PublicWallet) -> None:
-        """The recovery data is the descriptor, to the letter."""
+        """Raise KeygenTrouble unless the recovery data equals the wallet's descriptor byte for byte."""
         if self._recovery_data != public.descriptor().encode():
             raise KeygenTrouble("recovery-data")
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Nothing beside the acknowledgement that every scheme has: the recovery data holds no secret's image."""
+        """Return True if `ack` is empty. The recovery data holds no encrypted secret, so MuSig2 adds no ack of
+        its own.
+        """
         del participant
         return not ack
 
 
 class Musig2:
-    """The scheme itself."""
+    """The MuSig2 implementation of `Scheme` and `SecretScheme`."""
 
     name = NAME
     spec = SPEC
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Musig2Gathering:
-        """Begin the coordinator's side with everybody's first messages. Raises KeygenTrouble."""
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
         return Musig2Gathering(_descriptor(charter, known), messages)
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Musig2Key:
-        """The public half; what it says of the recovery data is checked by `check`. Raises KeygenTrouble."""
+        """Return the public key, or raise KeygenTrouble. The recovery data is validated later, by `Musig2Key.check`."""
         return Musig2Key(charter, recovery_data)
 
     def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> Musig2Dealing:
-        """Begin a member's side. Raises KeygenTrouble."""
+        """Start a member's side of key generation, or raise KeygenTrouble."""
         del secrets, entropy
         return Musig2Dealing(_descriptor(charter, known), charter.n)
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> Musig2Share:
-        """This member's share: its own signing key. Raises KeygenTrouble unless the charter has it."""
+        """Return this member's signing key as its share. Raise KeygenTrouble if the key is not in the charter."""
         del recovery_data
         keys = participant_keys(charter)
         share = Musig2Share(secrets.signing_key, {i: keys[i].public_key for i in charter.cosigners})
@@ -328,17 +335,17 @@ class Musig2:
         return share
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """Nothing beside the acknowledgement that every scheme has."""
+        """Return no bytes: MuSig2 adds nothing to the acknowledgement that all schemes use."""
         del charter, secrets, recovery_data, entropy
         return b""
 
 
 MUSIG2 = Musig2()
-"""The one instance; it has no state."""
+"""The shared, stateless instance."""
 
 
 def main_key(charter: Charter) -> WalletKey:
-    """What stands on the key path: the aggregate of all cosigners, or of the favourite quorum of a tree."""
+    """Return the key-path key: the aggregate of all cosigners or, in a quorum tree, of the favourite quorum."""
     keys = participant_keys(charter)
     return aggregate_key(tuple(keys[i] for i in sorted(quorums(charter)[0])))
 
@@ -351,7 +358,7 @@ def _descriptor(charter: Charter, known: Known) -> str:
         raise KeygenTrouble("keygen-start") from None
 
 
-def _seen(descriptor: bytes) -> bytes:
+def _descriptor_hash(descriptor: bytes) -> bytes:
     return tagged_hash("assent/musig2/descriptor", descriptor)
 
 

@@ -1,6 +1,6 @@
-"""From a charter and its wallet key to every address: the key path, the quorum tree, and the recovery leaves.
+"""Derives a wallet's Taproot outputs from its charter and key: the key path, quorum tree and recovery leaves.
 
-Everything here is public and follows from the charter alone, so each party computes it for itself.
+All inputs are public, so each party computes the result independently.
 """
 
 from __future__ import annotations
@@ -14,22 +14,22 @@ from musig2 import BIP328_CHAIN_CODE, AggregateKey, key_sort
 from taproot import ExtendedKey, Leaf, Network, PublicWallet, WalletKey
 
 OTHER_WALLETS_BRANCHES = (2, 3)
-"""Where a leaf derives the key of another wallet, so that it shares no key with that wallet's own addresses."""
+"""The derivation branches for another wallet's key in a leaf. They avoid key reuse with that wallet's addresses."""
 
 
 def participant_keys(charter: Charter) -> tuple[ExtendedKey, ...]:
-    """The extended key of each participant: nodes with their signing keys, then the outsiders."""
+    """Return each participant's extended key: the nodes' signing keys, then the outsiders' keys."""
     nodes = (member_key(member.signing_pubkey) for member in charter.members)
     return (*nodes, *outsider_keys(charter))
 
 
 def member_key(signing_pubkey: bytes) -> ExtendedKey:
-    """A node's signing key as an extended key: a master key whose chain code follows from it."""
+    """Turn a node's signing key into a master extended key, with a chain code derived from the key."""
     return ExtendedKey(signing_pubkey, tagged_hash("assent/signing-key/chain-code", signing_pubkey))
 
 
 def aggregate_key(keys: tuple[ExtendedKey, ...]) -> WalletKey:
-    """The MuSig2 key of these participants (BIP 390: sorted first), extended as BIP 328 has it."""
+    """Return the MuSig2 aggregate of these keys, sorted as in BIP 390 and extended as in BIP 328."""
     by_key = {key.public_key: key for key in keys}
     ordered = key_sort([key.public_key for key in keys])
     aggregate = AggregateKey.of(ordered).to_bytes()
@@ -39,33 +39,33 @@ def aggregate_key(keys: tuple[ExtendedKey, ...]) -> WalletKey:
 
 
 def quorums(charter: Charter) -> tuple[frozenset[int], ...]:
-    """The quorums of a MuSig2 wallet: the favourite first, those of nodes alone before those with outsiders."""
+    """Return a MuSig2 wallet's quorums: the favourite first, then by ascending number of outsiders."""
     sets = [frozenset(chosen) for chosen in combinations(charter.cosigners, charter.t)]
     favourite = frozenset(charter.favourite)
-    return tuple(sorted(sets, key=lambda chosen: (chosen != favourite, _outside(charter, chosen))))
+    return tuple(sorted(sets, key=lambda chosen: (chosen != favourite, _count_outsiders(charter, chosen))))
 
 
 def leaf_quorums(charter: Charter, plan: LeafPlan) -> tuple[frozenset[int], ...]:
-    """Who may sign a leaf together, those with the fewest outsiders first."""
+    """Return the signer sets that can spend by a leaf, by ascending number of outsiders."""
     sets = [frozenset(chosen) for chosen in combinations(plan.keys, plan.needed)]
-    return tuple(sorted(sets, key=lambda chosen: _outside(charter, chosen)))
+    return tuple(sorted(sets, key=lambda chosen: _count_outsiders(charter, chosen)))
 
 
 def quorum_leaf_name(charter: Charter, quorum: frozenset[int]) -> str:
-    """What the leaf of a quorum is called: `quorum` and its participants' numbers."""
+    """Return the name of a quorum's leaf, such as `quorum-0-2`."""
     del charter
     return "quorum-" + "-".join(str(participant) for participant in sorted(quorum))
 
 
 def public_wallet(charter: Charter, key: WalletKey, others: Mapping[bytes, WalletKey]) -> PublicWallet:
-    """The wallet of a charter.
+    """Build the public wallet that a charter defines.
 
     Args:
-        key: what stands on the key path.
-        others: the keys of the FROST wallets that leaves name, by wallet id.
+        key: the key-path key.
+        others: the keys of the FROST wallets that leaves refer to, by wallet id.
 
     Raises:
-        ValueError: a leaf names a wallet that is not among them, or has another key there.
+        ValueError: a leaf refers to a wallet that is missing from `others` or has a different key there.
     """
     keys = participant_keys(charter)
     tree: tuple[Leaf, ...] = ()
@@ -85,7 +85,7 @@ def _leaf(plan: LeafPlan, keys: tuple[ExtendedKey, ...], others: Mapping[bytes, 
             other = others.get(plan.wallet)
             if other is None or other.key.public_key != plan.thresh_pk:
                 raise ValueError(
-                    f"leaf {plan.name} names a wallet that is not known here, or with another key"
+                    f"leaf {plan.name} refers to a wallet that is unknown or has a different key"
                 )
             return Leaf(
                 plan.name,
@@ -100,5 +100,5 @@ def _leaf(plan: LeafPlan, keys: tuple[ExtendedKey, ...], others: Mapping[bytes, 
             return Leaf(plan.name, single, plan.needed, plan.older, plan.after)
 
 
-def _outside(charter: Charter, chosen: frozenset[int]) -> int:
+def _count_outsiders(charter: Charter, chosen: frozenset[int]) -> int:
     return sum(participant >= charter.n for participant in chosen)

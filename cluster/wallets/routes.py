@@ -1,7 +1,7 @@
-"""The ways in which a wallet can be spent: who may sign together, by which leaf, and with which key.
+"""A wallet's spending routes: who may sign together, by which leaf, and with which key.
 
-Each wallet has one main way, "" (by the key path; in a quorum tree by the leaf of the signers), and one for each
-recovery leaf, by name. Participants are numbered as in the charter: nodes first, then outsiders.
+The main route, named "", uses the key path or, in a quorum tree, the signers' leaf. Each recovery leaf adds a
+route with that leaf's name. Participants are numbered as in the charter: nodes first, then outsiders.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from taproot import Leaf, PublicWallet
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """One way to spend a wallet.
+    """One way to spend from a wallet.
 
     Attributes:
-        name: "" for the main way, else the recovery leaf's.
+        name: the recovery leaf's name, or "" for the main route.
         group: the key that signs.
         nodes: the nodes that can take part.
-        least: how many participants sign at least.
-        quorums: exactly who may sign together, the preferred first; None where any `least` nodes or more may.
-        leaf: the recovery leaf.
-        tree: for a quorum tree, the leaf of each quorum but the favourite.
+        least: the minimum number of signers.
+        quorums: the allowed signer sets, preferred first. None allows any `least` or more nodes.
+        leaf: the recovery leaf, if any.
+        tree: in a quorum tree, the leaf of each quorum except the favourite.
     """
 
     name: str
@@ -41,41 +41,41 @@ class Route:
 
     @property
     def approvals(self) -> int:
-        """How many nodes must approve at least: as many as stand in the smallest quorum."""
+        """The minimum number of nodes that must approve, which is the fewest nodes in any quorum."""
         if self.quorums is None:
             return self.least
         return min(len(quorum & self.nodes) for quorum in self.quorums)
 
     @property
     def most(self) -> int:
-        """How many nodes can sign together."""
+        """The maximum number of nodes that can sign together."""
         if self.quorums is None:
             return len(self.nodes)
         return max(len(quorum & self.nodes) for quorum in self.quorums)
 
     @property
     def is_fixed(self) -> bool:
-        """Whether what is to be signed does not depend on who signs."""
+        """True if the messages to sign are the same for every signer set."""
         return not self.tree
 
     @property
     def outsiders(self) -> frozenset[int]:
-        """The participants of this way that are not nodes."""
+        """The participants of this route that are not nodes."""
         return frozenset().union(*(self.quorums or ())) - self.nodes
 
     def admits(self, participants: frozenset[int]) -> bool:
-        """Whether exactly these may sign together."""
+        """Return True if exactly these participants may sign together."""
         if self.quorums is None:
             return participants <= self.nodes and len(participants) >= self.least
         return participants in self.quorums
 
     def leaf_for(self, participants: frozenset[int]) -> Leaf | None:
-        """By which leaf these sign; None for the key path."""
+        """Return the leaf by which these participants sign, or None for the key path."""
         return self.leaf if self.leaf is not None else self.tree.get(participants)
 
 
 def routes_of(charter: Charter, key: Key, public: PublicWallet, known: Known) -> dict[str, Route]:
-    """All ways of a wallet, by name; ValueError when a leaf names a wallet that is not known."""
+    """Return all routes of a wallet by name. Raise ValueError if a leaf refers to an unknown wallet."""
     main = _main(charter, key, public)
     return {"": main} | {plan.name: _recovery(charter, plan, public, known) for plan in charter.leaves}
 
@@ -96,7 +96,7 @@ def _recovery(charter: Charter, plan: LeafPlan, public: PublicWallet, known: Kno
     if plan.kind == "frost":
         other = known.get(plan.wallet)
         if other is None:
-            raise ValueError(f"leaf {plan.name} names a wallet that is not known here")
+            raise ValueError(f"leaf {plan.name} refers to an unknown wallet")
         return _other_wallet(charter, plan.name, leaf, other)
     keys = participant_keys(charter)
     group: Group
@@ -114,8 +114,8 @@ def _other_wallet(charter: Charter, name: str, leaf: Leaf, other: Key) -> Route:
 
 
 def other_ids(charter: Charter, other: Key) -> dict[int, int]:
-    """Which participant of another wallet each member is; ValueError unless the members are the same."""
+    """Map each member's index to its index in another wallet. Raise ValueError if the wallets' members differ."""
     identities = [member.identity for member in charter.members]
     if sorted(identities) != sorted(other.members):
-        raise ValueError("a leaf names a wallet of other members")
+        raise ValueError("a leaf refers to a wallet with different members")
     return {i: other.members.index(identity) for i, identity in enumerate(identities)}

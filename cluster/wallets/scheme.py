@@ -1,8 +1,8 @@
-"""What the cluster asks of a signature scheme: one shape for FROST, MuSig2 and the single keys of script leaves.
+"""The interface of a signature scheme, implemented by FROST, MuSig2 and the single keys of script leaves.
 
-A scheme has a public half, `Scheme`, which coordinators and clients use too, and two secret halves, which live
-only inside the vault: `Dealing` while a key is being made, `Share` once it exists. Who may sign together, and by
-which leaf, is not a scheme's matter but that of `cluster.wallets.routes`.
+`Scheme` is the public side, which coordinators and clients use too. The secret side exists only in the vault:
+`Dealing` during key generation and `Share` afterwards. `cluster.wallets.routes` decides who may sign together,
+and by which leaf.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from taproot import PublicWallet, SigningTask, WalletKey
 
 
 class Blame(Exception):
-    """Partial signatures are invalid: the participants (indices) who signed what cannot be right."""
+    """Some partial signatures are invalid. `culprits` holds their signers' participant indexes."""
 
     def __init__(self, culprits: tuple[int, ...]) -> None:
         super().__init__(f"invalid partial signatures from participants {culprits}")
@@ -27,7 +27,11 @@ class Blame(Exception):
 
 
 class KeygenTrouble(Exception):
-    """A step of key generation failed: a code, the participants blamed, and whether an investigation can tell more."""
+    """A key generation step failed.
+
+    `culprits` holds the blamed participants. `investigate` is True if an investigation can identify the faulty
+    party.
+    """
 
     def __init__(self, code: str, culprits: tuple[int, ...] = (), *, investigate: bool = False) -> None:
         super().__init__(code)
@@ -37,9 +41,9 @@ class KeygenTrouble(Exception):
 
 
 class Signer(Struct, frozen=True):
-    """One signer of a session: its participant index and its public nonces (66 bytes), one per signing task.
+    """A signer in a session: its participant index and one 66-byte public nonce per signing task.
 
-    Where signing needs no nonces there are none.
+    `pubnonces` is empty if the scheme needs no nonce exchange.
     """
 
     participant: int
@@ -47,172 +51,179 @@ class Signer(Struct, frozen=True):
 
 
 Part = tuple[tuple[bytes, ...], tuple[bytes, ...]]
-"""What one signer gives to a session: its public nonces and its partial signatures."""
+"""One signer's contribution to a session: its public nonces and its partial signatures."""
 
 
 class Nonces(Protocol):
-    """Secret nonces of one batch; they serve one session and are wiped by it."""
+    """A batch of secret nonces, used in one session and then wiped."""
 
     @property
     def pubnonces(self) -> tuple[bytes, ...]:
-        """Their public halves, 66 bytes each: one per signing task, or none where signing needs no nonces."""
+        """One 66-byte public nonce per signing task, or none if the scheme needs no nonce exchange."""
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """One partial signature per task for this session; the nonces are gone whatever happens.
+        """Return one partial signature per task. The nonces are wiped even if signing fails.
 
         Raises:
-            ValueError: the signers, nonces or tasks make no session, or the nonces are gone.
+            ValueError: the signers, nonces or tasks do not form a valid session, or the nonces were already
+            wiped.
         """
 
     def wipe(self) -> None:
-        """Destroy them unused."""
+        """Wipe the nonces without using them."""
 
 
 class Share(Protocol):
     """One participant's secret share of one key."""
 
     def nonces(self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes) -> Nonces:
-        """Fresh nonces for so many tasks.
+        """Generate fresh nonces for `count` signing tasks.
 
         Args:
-            tasks: what will be signed, where that is known before it is known who signs; it is bound into them.
-            extra: differs for each batch.
+            tasks: the tasks to bind the nonces to, or None if they depend on who signs.
+            extra: a value that is unique to this batch.
             entropy: 32 fresh random bytes.
         """
 
     def ahead(self, seed: bytes) -> Nonces:
-        """The nonce of one task that is not known yet. The same seed gives the same one: it must sign only once."""
+        """Derive the nonce for one future task. The same seed gives the same nonce, so a seed must sign only once."""
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Sign after all others have committed; no nonce outlives the call. ValueError when they make no session."""
+        """Sign after all other signers have committed, keeping no nonce. Raise ValueError for an invalid session."""
 
 
 def at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
-    """Use nonces up that were made just now."""
+    """Sign immediately with freshly generated nonces, and return the public nonces and partial signatures."""
     return nonces.pubnonces, nonces.sign((*others, Signer(me, nonces.pubnonces)), tasks)
 
 
 def bound_to(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
-    """All that a last signer's session depends on: should its entropy repeat, another session gets another nonce."""
-    committed = (one.participant.to_bytes(4) + b"".join(one.pubnonces) for one in others)
-    signed = (task.sighash + b"".join(one.tweak for one in task.tweaks) for task in tasks)
+    """Hash the last signer's session inputs, so that different sessions get different nonces even if entropy
+    repeats.
+    """
+    committed = (item.participant.to_bytes(4) + b"".join(item.pubnonces) for item in others)
+    signed = (task.sighash + b"".join(item.tweak for item in task.tweaks) for task in tasks)
     return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
 
 
 class Dealing(Protocol):
-    """A participant's secrets while a key is being made; each step can be taken once."""
+    """A participant's secret state during key generation. Each step can run only once."""
 
     @property
     def message1(self) -> bytes:
-        """The first message."""
+        """The participant's first message to the coordinator."""
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """The answer to the coordinator's first message. Raises KeygenTrouble."""
+        """Return the reply to the coordinator's first message, or raise KeygenTrouble."""
 
     def finish(self, message: bytes) -> bytes:
-        """The recovery data, from the coordinator's second message. Raises KeygenTrouble."""
+        """Process the coordinator's second message and return the recovery data, or raise KeygenTrouble."""
 
     def investigate(self, message: bytes) -> KeygenTrouble:
-        """Who is to blame for a failed second step, from the coordinator's investigation message."""
+        """Use the coordinator's investigation message to identify who caused the second step to fail."""
 
     def wipe(self) -> None:
-        """Destroy what is secret in it."""
+        """Wipe the secret state."""
 
 
 class Gathering(Protocol):
-    """The coordinator's side while a key is being made."""
+    """The coordinator's state during key generation."""
 
     def message(self, participant: int) -> bytes:
-        """The coordinator's first message, to one participant."""
+        """Return the coordinator's first message for one participant."""
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
-        """From everybody's second messages: the coordinator's second, and the recovery data. Raises KeygenTrouble."""
+        """Turn all second messages into the coordinator's final message and the recovery data, or raise
+        KeygenTrouble.
+        """
 
     def investigation(self, participant: int) -> bytes:
-        """What a participant needs to find out whom to blame."""
+        """Return the message that lets a participant identify the faulty party."""
 
 
 class Group(Protocol):
-    """A key that participants sign with together: its public half, ready for sessions."""
+    """The public side of a key that several participants sign with."""
 
     @property
     def gives_nonces(self) -> bool:
-        """Whether signers commit to nonces first; else each answers an order alone."""
+        """True if signers exchange nonces before signing, False if each signs independently."""
 
     def point(self, participants: Sequence[int]) -> Point:
-        """The key that exactly these sign with, untweaked; ValueError where there is none."""
+        """Return the untweaked key that exactly these participants sign with. Raise ValueError if there is none."""
 
     def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
-        """Whether every one is a public nonce at all: one that is not would end any session it is in."""
+        """Return True if all the public nonces are well formed. A malformed one would abort any session that
+        used it.
+        """
 
     def check(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> None:
-        """Verify the partial signatures that are here, one by one. Raises Blame."""
+        """Verify each partial signature in `psigs`. Raise Blame for invalid ones."""
 
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """The verified signatures of each task, as `taproot.finish` takes them. Raises Blame, naming the culprits."""
+        """Return each task's verified signatures in the form that `taproot.finish` takes, or raise Blame."""
 
 
 class Key(Protocol):
-    """A finished wallet key's public half."""
+    """The public part of a finished wallet key."""
 
     @property
     def wallet_key(self) -> WalletKey:
-        """What stands on the key path."""
+        """The Taproot key-path key."""
 
     @property
     def members(self) -> tuple[bytes, ...]:
-        """The identity keys of its members, by participant."""
+        """The members' identity keys, in participant order."""
 
     @property
     def threshold(self) -> int:
-        """How many participants sign at least."""
+        """The minimum number of signers."""
 
     def group(self, ids: Mapping[int, int]) -> Group:
-        """The key for sessions; `ids` says which of its own participants each signer is."""
+        """Return the signing group. `ids` maps each signer's index to its participant index in this key."""
 
     def check(self, public: PublicWallet) -> None:
-        """Check the recovery data against the wallet that came of it. Raises KeygenTrouble."""
+        """Raise KeygenTrouble unless the recovery data matches the wallet that was derived from it."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Whether this is what the scheme wants a participant to say of exactly this recovery data."""
+        """Return True if `ack` is the participant's scheme-specific acknowledgement of this key's recovery data."""
 
 
 class Scheme(Protocol):
-    """One way of sharing a key."""
+    """The public side of a multi-party signature scheme."""
 
     @property
     def name(self) -> str:
-        """What charters call it."""
+        """The scheme's name in charters."""
 
     @property
     def spec(self) -> str:
-        """The exact versions of the specifications; unequal ones never share a session."""
+        """The exact versions of the specifications. Parties with different versions never share a session."""
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Gathering:
-        """Begin the coordinator's side with everybody's first messages. Raises KeygenTrouble."""
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Key:
-        """Check recovery data against its charter, in public. Raises KeygenTrouble."""
+        """Validate recovery data against the charter and return the public key, or raise KeygenTrouble."""
 
 
 class SecretScheme(Protocol):
-    """The secret side of a scheme, for the vault alone."""
+    """The secret side of a scheme, used only by the vault."""
 
     def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> Dealing:
-        """Begin a participant's side; `entropy` is 32 fresh random bytes. Raises KeygenTrouble."""
+        """Start a participant's side of key generation, or raise KeygenTrouble. `entropy` is 32 fresh random bytes."""
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> Share:
-        """This participant's share, from its keys and the recovery data. Raises KeygenTrouble."""
+        """Derive this participant's share from its keys and the recovery data, or raise KeygenTrouble."""
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """What the scheme's own specification wants said once a copy of the recovery data exists; perhaps nothing."""
+        """Return the scheme-specific acknowledgement that the recovery data is backed up. It may be empty."""
 
 
 Known = Mapping[bytes, Key]
-"""The finished FROST wallets that a leaf may name, by wallet id."""
+"""The keys of the finished FROST wallets that a leaf may refer to, by wallet id."""

@@ -1,4 +1,4 @@
-"""Script leaves with plain keys: each signer answers alone with a BIP 340 signature under its own child key."""
+"""Script leaves with plain keys, where each signer independently makes a BIP 340 signature with its child key."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from taproot import ExtendedKey, SigningTask, TapLeaf, WalletKey
 
 
 class SingleNonces:
-    """No nonces at all: only the randomness that each signature mixes in, used once."""
+    """The `Nonces` of a plain key: no public nonces, only single-use auxiliary randomness for the signatures."""
 
     pubnonces: tuple[bytes, ...] = ()
 
@@ -20,17 +20,17 @@ class SingleNonces:
         self._entropy = entropy
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """One whole signature (64 bytes) per task, under this signer's child key in the leaf."""
+        """Return one complete 64-byte signature per task, made with this signer's child key in the leaf."""
         del signers
         entropy, self._entropy = self._entropy, b""
         if not entropy:
-            raise ValueError("this batch has signed already")
+            raise ValueError("this nonce batch was already used")
         return tuple(self._sign(task, entropy) for task in tasks)
 
     def _sign(self, task: SigningTask, entropy: bytes) -> bytes:
         child, tweaks = self._key.child(task.path)
         if child.xonly() not in _leaf(task).keys:
-            raise ValueError("this key does not stand in that leaf")
+            raise ValueError("the signing key is not in the leaf")
         secret = tweaked_secret(self._secret, tweaks)
         try:
             return schnorr_sign(
@@ -40,39 +40,39 @@ class SingleNonces:
             secret.wipe()
 
     def wipe(self) -> None:
-        """Let go of the randomness."""
+        """Discard the auxiliary randomness."""
         self._entropy = b""
 
 
 class SingleShare:
-    """A node's own signing key, for leaves in which it stands by itself."""
+    """A node's signing key, for leaves that list it as a plain key."""
 
     def __init__(self, secret: SecretScalar, key: ExtendedKey) -> None:
         if secret.point().to_bytes() != key.public_key:
-            raise ValueError("the secret key is another participant's")
+            raise ValueError("the secret key does not match the participant's public key")
         self._secret = secret
         self._key = WalletKey(key)
 
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> SingleNonces:
-        """Randomness for one order; nothing is committed to."""
+        """Derive the auxiliary randomness for one signing order. No nonce is committed to."""
         del count, tasks
         return SingleNonces(self._secret, self._key, tagged_hash("assent/single", extra, entropy))
 
     def ahead(self, seed: bytes) -> SingleNonces:
-        """There is nothing to make ahead."""
+        """Derive the auxiliary randomness from `seed`. A plain key needs no pregenerated nonce."""
         return self.nonces(1, None, b"ahead", seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Whole signatures, which depend on no other signer."""
+        """Return complete signatures, which do not depend on the other signers."""
         return at_once(self.nonces(len(tasks), tasks, b"last", entropy), me, others, tasks)
 
 
 class SingleGroup:
-    """The keys of one leaf, by participant."""
+    """The plain keys of one leaf, by participant index."""
 
     gives_nonces = False
 
@@ -80,27 +80,29 @@ class SingleGroup:
         self._keys = {participant: WalletKey(key) for participant, key in keys.items()}
 
     def point(self, participants: Sequence[int]) -> Point:
-        """There is no one key: each signs with its own."""
-        raise ValueError(f"participants {list(participants)} sign with a key each")
+        """Always raise ValueError, because the signers have no joint key."""
+        raise ValueError(f"participants {list(participants)} have no joint key; each signs with its own")
 
     def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
-        """There are to be none."""
+        """Return True if `pubnonces` is empty, as plain keys exchange no nonces."""
         return not pubnonces
 
     def check(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> None:
-        """Verify each signature that is here under its maker's own key. Raises Blame."""
+        """Verify each signature in `psigs` against its signer's key. Raise Blame for invalid ones."""
         del signers
         wrong = tuple(
             participant
             for participant, parts in sorted(psigs.items())
-            if not all(self._signed(participant, task, part) for task, part in zip(tasks, parts, strict=True))
+            if not all(
+                self._verifies(participant, task, part) for task, part in zip(tasks, parts, strict=True)
+            )
         )
         if wrong:
             raise Blame(wrong)
 
-    def _signed(self, participant: int, task: SigningTask, signature: bytes) -> bool:
+    def _verifies(self, participant: int, task: SigningTask, signature: bytes) -> bool:
         key = self._keys[participant].child(task.path)[0].xonly()
         return (
             len(signature) == 64 and key in _leaf(task).keys and schnorr_verify(key, task.sighash, signature)
@@ -109,16 +111,18 @@ class SingleGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Everybody's signature in the place of its key, for each task. Raises Blame."""
+        """Return each task's signatures in the leaf's key order, with b"" for absent signers, or raise Blame."""
         self.check(signers, psigs, tasks)
-        return tuple(self._placed(psigs, task, i) for i, task in enumerate(tasks))
+        return tuple(self._in_key_order(psigs, task, i) for i, task in enumerate(tasks))
 
-    def _placed(self, psigs: Mapping[int, Sequence[bytes]], task: SigningTask, i: int) -> tuple[bytes, ...]:
+    def _in_key_order(
+        self, psigs: Mapping[int, Sequence[bytes]], task: SigningTask, i: int
+    ) -> tuple[bytes, ...]:
         placed = {self._keys[p].child(task.path)[0].xonly(): parts[i] for p, parts in psigs.items()}
         return tuple(placed.get(key, b"") for key in _leaf(task).keys)
 
 
 def _leaf(task: SigningTask) -> TapLeaf:
     if task.leaf is None:
-        raise ValueError("plain keys sign only in script leaves")
+        raise ValueError("plain keys can sign only in script leaves")
     return task.leaf

@@ -1,4 +1,4 @@
-"""How many addresses of a wallet are used, as far as its members vouch for it."""
+"""Determines how many of a wallet's addresses are used, from its members' reports."""
 
 from __future__ import annotations
 
@@ -9,20 +9,19 @@ from cluster.wallets.charter import Charter
 
 
 def vouched_indexes(
-    charter: Charter, said: Mapping[bytes, Mapping[bytes, HeldWalletId]]
+    charter: Charter, reports: Mapping[bytes, Mapping[bytes, HeldWalletId]]
 ) -> tuple[int, int] | None:
-    """The first unused index of each branch, as t members say; None while fewer have spoken.
+    """Return the next unused (receive, change) indexes that t members confirm, or None if fewer have reported.
 
-    At most t-1 nodes lie, so what the t-th says at least is no more than what an honest one has seen.
+    At most t-1 nodes lie, so the t-th highest report is no higher than some honest node's.
 
-    Args:
-        said: the newest word of each node (identity key) about each wallet (id).
+    The second argument holds the latest reports, by node identity key and then by wallet id.
     """
-    most = min(charter.t, charter.n)
-    words = [said.get(member.identity, {}).get(charter.wallet_id) for member in charter.members]
-    known = [word for word in words if word is not None]
-    if len(known) < most:
+    needed = min(charter.t, charter.n)
+    latest = [reports.get(member.identity, {}).get(charter.wallet_id) for member in charter.members]
+    known = [report for report in latest if report is not None]
+    if len(known) < needed:
         return None
-    receive = sorted((word.next_receive for word in known), reverse=True)[most - 1]
-    change = sorted((word.next_change for word in known), reverse=True)[most - 1]
+    receive = sorted((report.next_receive for report in known), reverse=True)[needed - 1]
+    change = sorted((report.next_change for report in known), reverse=True)[needed - 1]
     return receive, change

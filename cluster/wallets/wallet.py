@@ -1,4 +1,4 @@
-"""A wallet that exists: its charter, its key, and who has acknowledged what (the public half)."""
+"""The public state of a generated wallet: its charter, its key and its members' acknowledgements."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ __all__ = [
 ]
 
 FIRST_ADDRESSES = 3
-"""So many addresses of each branch every member acknowledges before one is shown."""
+"""The number of addresses per branch that every member acknowledges before any address is shown."""
 
 _ACK_BYTES = 64
 
 
 @dataclass(frozen=True, slots=True)
 class Wallet:
-    """A wallet whose key exists, and which of its members have acknowledged it (`acked`, by participant).
+    """A wallet whose key has been generated. `acked` holds the indexes of the members that acknowledged it.
 
-    `next_receive` and `next_change` follow the highest addresses that are known to be used: a script counts as
-    the wallet's own up to the gap limit beyond them.
+    `next_receive` and `next_change` are one past the highest indexes known to be used. Scripts up to the gap
+    limit beyond them count as the wallet's own.
     """
 
     charter: Charter
@@ -54,19 +54,20 @@ class Wallet:
 
     @property
     def may_sign(self) -> bool:
-        """Whether it may be spent from: a party that this machine believes has acknowledged it.
+        """True if the wallet may be spent from, because a party that this machine trusts has acknowledged it.
 
-        For a node that is its own owner, for a coordinator as many members as sign, for a device all of them.
+        A node needs its own owner's acknowledgement, a coordinator those of a signing quorum, and a device all
+        of them.
         """
         return bool(self.acked)
 
     @property
     def may_receive(self) -> bool:
-        """Whether its addresses may be shown: every member has a copy of what it takes to come back."""
+        """True if addresses may be shown, because every member has acknowledged that it has a backup."""
         return len(self.acked) == self.charter.n
 
     def with_acks(self, *participants: int) -> Wallet:
-        """The wallet once these have acknowledged it too; without any named, all."""
+        """Return a copy that these participants have also acknowledged. With no arguments, all members have."""
         return replace(self, acked=self.acked.union(participants or range(self.charter.n)))
 
     @property
@@ -75,7 +76,7 @@ class Wallet:
         return self.next_receive, self.next_change
 
     def having_used(self, next_receive: int, next_change: int) -> Wallet:
-        """The wallet with all addresses below these indexes counted as used."""
+        """Return a copy in which all addresses below these indexes count as used."""
         if next_receive <= self.next_receive and next_change <= self.next_change:
             return self
         return replace(
@@ -85,16 +86,17 @@ class Wallet:
         )
 
     def said_used(self, next_receive: int, next_change: int) -> Wallet:
-        """As `having_used`, when somebody says so; ValueError for a leap that a slip of the finger would make."""
-        for known, said in zip(self.next_indexes, (next_receive, next_change), strict=True):
-            if said > known + FURTHER:
+        """Mark addresses as used on a user's claim. Raise ValueError for a jump large enough to be a typo."""
+        for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
+            if claimed > known + FURTHER:
                 raise ValueError(
-                    f"{said}: {known} addresses are known to be used, and at most {FURTHER:_} are added"
+                    f"{claimed} is too high: {known} addresses are known to be used, "
+                    f"and at most {FURTHER:_} are added at a time"
                 )
         return self.having_used(next_receive, next_change)
 
     def session_id(self, request_id: bytes, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
-        """What one session is called: a hash over everything that decides what its psigs mean."""
+        """Return the id of a signing session: a hash of everything that its partial signatures depend on."""
         parts = [
             _sized(f"{self.charter.scheme} {self.charter.spec}".encode()),
             self.wallet_id,
@@ -115,7 +117,7 @@ class Wallet:
 
     @property
     def acknowledgement(self) -> bytes:
-        """What every member signs once its owner has a copy: charter, recovery data, descriptor, first addresses."""
+        """The hash of charter, recovery data, descriptor and first addresses that members sign once backed up."""
         paths = [WalletPath(branch, i) for branch in (0, 1) for i in range(FIRST_ADDRESSES)]
         return tagged_hash(
             "assent/wallet-ack",
@@ -126,9 +128,9 @@ class Wallet:
         )
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Whether this is that participant's acknowledgement of exactly this wallet.
+        """Return True if `ack` is the participant's valid acknowledgement of this wallet.
 
-        It is what the scheme wants said, and then a BIP 340 signature of `acknowledgement` by the host key.
+        An ack is the scheme-specific part followed by the host key's BIP 340 signature of `acknowledgement`.
         """
         own, signature = ack[:-_ACK_BYTES], ack[-_ACK_BYTES:]
         host_pubkey = self.charter.members[participant].host_pubkey
@@ -139,31 +141,31 @@ class Wallet:
         )
 
     def acknowledging(self, acks: Sequence[bytes]) -> frozenset[int]:
-        """Whose acknowledgements these are, in the charter's order; nobody's, where one of them is none."""
-        left, found = iter(range(self.charter.n)), []
+        """Return the participants who signed `acks`, or an empty set if any ack is invalid or out of charter order."""
+        remaining, signers = iter(range(self.charter.n)), []
         for ack in acks:
-            found += [next((i for i in left if self.acknowledged_by(i, ack)), -1)]
-        return frozenset() if -1 in found else frozenset(found)
+            signers += [next((i for i in remaining if self.acknowledged_by(i, ack)), -1)]
+        return frozenset() if -1 in signers else frozenset(signers)
 
     def acknowledged(self, acks: Sequence[bytes]) -> bool:
-        """Whether these are all members' acknowledgements, in the charter's order."""
+        """Return True if `acks` holds a valid acknowledgement from every member, in charter order."""
         return len(acks) == self.charter.n == len(self.acknowledging(acks))
 
 
 def known_keys(wallets: Mapping[bytes, Wallet]) -> Known:
-    """The keys that leaves of further wallets may name: those of FROST wallets."""
+    """Return the keys of the FROST wallets, which are those that a recovery leaf may refer to."""
     return {key: wallet.key for key, wallet in wallets.items() if wallet.charter.scheme == FROST.name}
 
 
 def finished(wallets: Mapping[bytes, Wallet]) -> dict[bytes, Wallet]:
-    """Those whose every member has acknowledged."""
+    """Return the wallets that every member has acknowledged."""
     return {wallet_id: wallet for wallet_id, wallet in wallets.items() if wallet.may_receive}
 
 
 def check_named_wallets(charter: Charter, known: Known) -> None:
-    """Raises RosterError unless each wallet that a leaf names is a FROST wallet known here, as the leaf has it.
+    """Raise RosterError unless every `frost` leaf matches a known FROST wallet's key and members.
 
-    Asked before any owner is: a key whose wallet nobody can read would end its ceremony nowhere.
+    This runs before any owner is asked, because key generation could never finish for such a charter.
     """
     members = sorted(member.identity for member in charter.members)
     for leaf in charter.leaves:
@@ -171,15 +173,15 @@ def check_named_wallets(charter: Charter, known: Known) -> None:
             continue
         other = known.get(leaf.wallet)
         if other is None:
-            raise RosterError(f"leaf {leaf.name} names no FROST wallet that is finished here")
+            raise RosterError(f"leaf {leaf.name} refers to a FROST wallet that is unknown or unfinished here")
         if other.wallet_key.key.public_key != leaf.thresh_pk:
-            raise RosterError(f"leaf {leaf.name} names a wallet with another key than it has")
+            raise RosterError(f"leaf {leaf.name} has the wrong key for the wallet that it refers to")
         if sorted(other.members) != members:
-            raise RosterError(f"leaf {leaf.name} names a wallet of other members")
+            raise RosterError(f"leaf {leaf.name} refers to a wallet with different members")
 
 
 def read_wallet(charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-    """The wallet that recovery data stands for, checked whole against its charter. Raises KeygenTrouble."""
+    """Validate recovery data against the charter and build the wallet, or raise KeygenTrouble."""
     key = scheme_of(charter).read_key(charter, recovery_data)
     others = {wallet_id: other.wallet_key for wallet_id, other in known.items()}
     try:

@@ -32,8 +32,8 @@ def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Frost, "spec", NEXT)
     monkeypatch.setattr(Musig2, "spec", NEXT)
     monkeypatch.setattr(scheme_table, "SCHEMES", (f"frost {NEXT}", f"musig2 {NEXT}"))
-    monkeypatch.setitem(scheme_table._MADE_BY, f"frost {NEXT}", FROST)
-    monkeypatch.setitem(scheme_table._MADE_BY, f"musig2 {NEXT}", MUSIG2)
+    monkeypatch.setitem(scheme_table._IMPLEMENTATIONS, f"frost {NEXT}", FROST)
+    monkeypatch.setitem(scheme_table._IMPLEMENTATIONS, f"musig2 {NEXT}", MUSIG2)
 
 
 def signs(world: World, wallet: Wallet) -> bool:
@@ -71,7 +71,7 @@ def test_new_wallets_are_made_by_the_new_specification_only(
 
 
 def test_what_makes_wallets_today_is_known_tomorrow() -> None:
-    assert set(SCHEMES) <= set(scheme_table._MADE_BY)
+    assert set(SCHEMES) <= set(scheme_table._IMPLEMENTATIONS)
 
 
 def test_a_wallet_of_an_unknown_specification_is_named() -> None:
