@@ -1,7 +1,8 @@
-"""How the coordinator gathers a quorum: take the request, propose it, collect verdicts and nonces, keep the time.
+"""The coordinator's signing flow: accept a request, propose it, collect verdicts and nonces, and handle
+timeouts.
 
-It decides nothing about money: it can only carry letters, choose who signs together, and put partial signatures
-into one.
+The coordinator makes no decision about money. It only relays messages, chooses the signers and aggregates their
+partial signatures.
 """
 
 from __future__ import annotations
@@ -44,17 +45,19 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 MAX_RETRY_MS = 60_000
-"""However busy a node says it is, it is asked again after this long."""
+"""The longest wait before a node that replied `Busy` is asked again."""
 
 UNJUDGED_MS = 20_000
-"""A node that waits for its peers before it judges is asked this often: it says only once that the wait is over."""
+"""The polling interval for a node that defers its verdict until its peers reply, as it announces the verdict
+only once.
+"""
 
 LOOK_EVERY_MS = 100
-"""While letters come in, what only time brings is looked at this often, and not with every letter."""
+"""The minimum interval between timeout checks, so that they do not run for every incoming message."""
 
 
 class SigningHandler:
-    """The signing half of a coordinator."""
+    """The part of the coordinator that handles signing requests."""
 
     def __init__(
         self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet], chain: RecordLog
@@ -63,27 +66,28 @@ class SigningHandler:
         self._presence = presence
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
-        self._voice = SigningReplies(presence)
+        self._replies = SigningReplies(presence)
         choice = Choice(roster, presence)
-        self._asking = Asking(presence, choice, self._voice)
-        self.sessions = Sessions(self.jobs, choice, self._asking, self._voice)
+        self._asking = Asking(presence, choice, self._replies)
+        self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
-        self._looked_at_ms: int | None = None
+        self._checked_at_ms: int | None = None
         self._asked: dict[bytes, tuple[int, tuple[bytes, ...]]] = {}
 
-    # What clients ask.
+    # Messages from clients.
 
     def request(self, message: Message, turn: Turn) -> None:
-        """A client's signed request: store it, propose it to those who sign, and read it after that."""
+        """Store a client's signed request and propose it to the nodes. Parsing its PSBT may be deferred to `read`."""
         header = message.header
-        if self._tell_known(message, turn):
+        if self._send_status(message, turn):
             return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign:
             if self._presence.may_bring(header.wallet_id, self._roster):
-                self._busy(header, turn)  # it lost its memory, and they give it back
+                # the coordinator lost its data, and the nodes may restore the wallet
+                self._busy(header, turn)
             else:
-                self._voice.reject(header, "request-wallet", turn)
+                self._replies.reject(header, "request-wallet", turn)
             return
         if not self.jobs.room_for(header.sender, turn.now.wall_ms):
             self._busy(header, turn)
@@ -98,56 +102,60 @@ class SigningHandler:
         self._asked[header.request_id] = (turn.now.monotonic_ms, asked)
         self._asking.news.before_asking(asked, turn)
         for node in asked:
-            self._voice.propose(message, node, turn)
+            self._replies.propose(message, node, turn)
 
     def _is_read_later(self, wallet: Wallet, message: Message, turn: Turn) -> bool:
-        """Whether a request is stored and proposed before anybody here has read it."""
+        """Return True if the request may be stored and proposed before its PSBT is parsed."""
         assert isinstance(message.body, Request)
         route = wallet.routes.get(message.body.leaf)
         return (
             route is not None
             and not is_too_large(wallet, route, min(MAX_INPUTS, len(message.body.psbt) // COIN_BYTES))
-            and not self.jobs.knows(message.header.request_id)  # the id may be another client's, and a lie
+            # the id may be forged from another client's request
+            and not self.jobs.knows(message.header.request_id)
             and self.jobs.trusts(message.header.sender, turn.now.wall_ms)
         )
 
     def _decline(self, header: Header, code: str, turn: Turn) -> None:
-        """Say that a request is none; but nodes that have it may sign it yet where only this coordinator is behind."""
+        """Reject a request, or reply `Busy` if this coordinator may just be out of date and nodes could still
+        sign it.
+        """
         if code in BEHIND:
             self._busy(header, turn)
         else:
-            self._voice.reject(header, code, turn)
+            self._replies.reject(header, code, turn)
 
     @staticmethod
     def _busy(header: Header, turn: Turn) -> None:
         turn.send_about(header, Kind.BUSY, header.sender, Busy(10_000))
 
     def read(self, turn: Turn) -> None:
-        """Read what an earlier step has stored: its letters have left, so the nodes read it at the same time."""
+        """Parse the requests that an earlier step stored and proposed, in parallel with the nodes' own parsing."""
         for trace in list(self.jobs.unread.values()):
-            assert trace.request is not None  # it is unread
+            assert trace.request is not None  # an unread trace still holds its request
             header = header_of(trace.request.letter)
-            begun = self._asked.pop(trace.request_id, None)
+            started = self._asked.pop(trace.request_id, None)
             try:
                 job = self.jobs.read(trace)
             except (BadRequest, BadMessage) as bad:
                 turn.store(ClosedRecord(turn.now.wall_ms, trace.request_id, SENSELESS), trace.wallet_id)
                 self._decline(header, bad.code, turn)
                 continue
-            # Another coordinator may have given out another file, and a client without records would take this one too.
+            # Another coordinator may have issued a different partly signed PSBT, and a client without records
+            # would accept this one too.
             is_only = len(self._roster.coordinators) == 1
             parts = self.jobs.given_before(job) if is_only and job.state == State.OPEN else ()
             if parts:
-                kept = CosigningRecord(turn.now.wall_ms, job.subject.request_id, parts)
-                turn.store(kept, job.subject.wallet.wallet_id)
-            if begun is not None:  # in this life, and its client waits for an answer
-                job.begun_at_ms, asked = begun
+                record = CosigningRecord(turn.now.wall_ms, job.subject.request_id, parts)
+                turn.store(record, job.subject.wallet.wallet_id)
+            if started is not None:  # received since the last restart, so its client is waiting for a reply
+                job.begun_at_ms, asked = started
                 job.said_at_ms = {(Kind.PROPOSE, node + NO_ID): job.begun_at_ms for node in asked}
                 job.spared = frozenset(job.nodes).difference(asked)
                 job.untold = True
 
     def cosigned(self, message: Message, body: Cosigned, turn: Turn) -> None:
-        """What a co-signer added to a partly signed request, from its client."""
+        """Handle a cosigner's additions to a partly signed request, submitted by the request's client."""
         job = self.jobs.whole.get(message.header.request_id)
         if job is None or job.state != State.COSIGNING or job.subject.client != message.header.sender:
             self.query(message, turn)
@@ -155,43 +163,43 @@ class SigningHandler:
         self.sessions.cosigned(job, message, body, turn)
 
     def query(self, message: Message, turn: Turn) -> None:
-        """A client asks how its request stands."""
-        if not self._tell_known(message, turn):
-            self._voice.reject(message.header, "request-unknown", turn)
+        """Reply to a client's query for the status of its request."""
+        if not self._send_status(message, turn):
+            self._replies.reject(message.header, "request-unknown", turn)
 
-    def _tell_known(self, message: Message, turn: Turn) -> bool:
-        """Say to the client how its own request stands; False when it has none of that id."""
+    def _send_status(self, message: Message, turn: Turn) -> bool:
+        """Send the client the status of its request. Return False if it has no request with this id."""
         header = message.header
         job = self.jobs.whole.get(header.request_id)
         trace = self.jobs.trace(header.request_id)
         if job is not None and job.subject.client == header.sender:
-            self._voice.send_to_client(job, header.sender, turn)
+            self._replies.send_to_client(job, header.sender, turn)
             return True
         if trace is not None and trace.client == header.sender:
-            self._voice.send_ended(trace, self._wallets[trace.wallet_id].charter, turn)
+            self._replies.send_ended(trace, self._wallets[trace.wallet_id].charter, turn)
             return True
         return False
 
-    # What nodes answer.
+    # Messages from nodes.
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle one signing letter from a node; raises BadMessage when it makes no sense."""
+        """Handle a signing message from a node. Raise BadMessage if it is invalid."""
         node = message.header.sender
         trace = self.jobs.trace(message.header.request_id)
         if trace is not None and self._wallets[trace.wallet_id].charter.participant(node) is not None:
             if isinstance(message.body, Busy):
                 wait_ms = max(REPEAT_MS, min(message.body.retry_after_ms, MAX_RETRY_MS))
                 self._asking.news.busy(node, trace.request_id, wait_ms, turn.now)
-            self._tell_node(trace.final, message, turn)
+            self._resend_final(trace.final, message, turn)
             return
         job = self.jobs.whole.get(message.header.request_id)
         if job is None:
-            raise BadMessage("request-unknown", "no such request is kept here")
+            raise BadMessage("request-unknown", "unknown request")
         if job.subject.wallet.charter.participant(node) is None:
-            raise BadMessage("request-stranger", "not this node's request")
+            raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         if message.header.wallet_id != job.subject.wallet.wallet_id:
             raise BadMessage(
-                "letter-wallet", "it names another wallet, and no node would take an order with it"
+                "letter-wallet", "wrong wallet id; nodes would reject an order that included this message"
             )
         if job.state != State.OPEN:
             if isinstance(message.body, PartialSignatures):  # a late signature still counts
@@ -212,7 +220,7 @@ class SigningHandler:
             case Withdraw():
                 job.verdicts.pop(node, None)
                 self.sessions.lost(job, node, turn)
-                self._voice.send_to_client(job, job.subject.client, turn)
+                self._replies.send_to_client(job, job.subject.client, turn)
             case Gone(about=about):
                 self.sessions.lost(job, node, turn, about)
             case PartialSignatures():
@@ -222,23 +230,24 @@ class SigningHandler:
                 job.said_at_ms[(Kind.PROPOSE, node + NO_ID)] = turn.now.monotonic_ms + wait_ms
             case _:
                 raise BadMessage(
-                    "letter-kind", f"the coordinator has no use for a {message.header.kind.name}"
+                    "letter-kind", f"unexpected {message.header.kind.name} message at the coordinator"
                 )
 
-    def _tell_node(self, final: Final | None, message: Message, turn: Turn) -> None:
-        """A node that still speaks of an ended request has not heard how it ended."""
+    def _resend_final(self, final: Final | None, message: Message, turn: Turn) -> None:
+        """Send the final transaction to a node whose message shows that it missed the end of the request."""
         header = message.header
         if final is not None and header.kind in {Kind.VERDICT, Kind.PARTIAL_SIGNATURES}:
             turn.send_about(header, Kind.FINAL, header.sender, final)
 
     def _verdict(self, job: Job, message: Message, verdict: Verdict, turn: Turn) -> None:
         charter = job.subject.wallet.charter
-        # Stricter than its signers are: else one whose clock is behind ours would find fault with our order.
+        # Be stricter than the signers, or one whose clock is behind ours would reject our order.
         read_verdict(message.signed, charter, job.subject.request_id, turn.now.wall_ms, skew_ms=CLOCK_SKEW_MS)
         node = message.header.sender
         if verdict.decision is Decision.APPROVE and verdict.spend_id != job.subject.spend_id:
             raise BadMessage(
-                "verdict-spend", "it approves another spend, and no node would take an order with it"
+                "verdict-spend",
+                "the verdict approves another spend; nodes would reject an order that included it",
             )
         before = job.verdicts.get(node)
         job.verdicts[node] = (verdict, message.signed)
@@ -252,11 +261,11 @@ class SigningHandler:
         if before is None or (before[0].decision, before[0].codes) != (verdict.decision, verdict.codes):
             self._judge_refusals(job, turn)
             job.untold = True
-        if job.untold and verdict.decision is not Decision.APPROVE:  # approvals are told of together
-            self._voice.send_to_client(job, job.subject.client, turn)
+        if job.untold and verdict.decision is not Decision.APPROVE:  # approvals are reported in batches
+            self._replies.send_to_client(job, job.subject.client, turn)
 
     def _judge_refusals(self, job: Job, turn: Turn) -> None:
-        """Close the request once so many nodes refuse that no quorum is left."""
+        """Close the request if so many nodes refuse that no quorum remains."""
         charter = job.subject.wallet.charter
         refusing = (n for n, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE)
         gone = charter.participants(refusing)
@@ -268,10 +277,11 @@ class SigningHandler:
         job.approved_at_ms.pop(node, None)
         if message.header.session_id != NO_ID:
             raise BadMessage(
-                "nonces-used", "they name a session, so no node would take a new order with them"
+                "nonces-used",
+                "the nonces already belong to a session; nodes would reject a new order with them",
             )
         if len(body.pubnonces) != job.subject.nonce_count:
-            raise BadMessage("nonces-count", "not one nonce per signing task")
+            raise BadMessage("nonces-count", "expected one nonce per signing task")
         if not job.subject.route.group.takes_nonces(body.pubnonces):
             if node not in job.culprits:
                 job.culprits[node] = "nonces-invalid"
@@ -279,7 +289,7 @@ class SigningHandler:
                     ComplaintRecord(turn.now.wall_ms, node, "nonces-invalid", (message.signed,)),
                     job.subject.wallet.wallet_id,
                 )
-                self._voice.send_to_client(job, job.subject.client, turn)
+                self._replies.send_to_client(job, job.subject.client, turn)
             return
         used = {s.pubnonces for session in job.sessions for s in session.signers}
         if body.pubnonces and body.pubnonces in used:
@@ -290,26 +300,26 @@ class SigningHandler:
             job.arrivals.remove(node)
         job.arrivals.append(node)
 
-    # Going on.
+    # Timers and node events.
 
     def tick(self, turn: Turn) -> int | None:
-        """Repeat what was not answered, pass over the silent, close what expired; when to come again."""
+        """Resend unanswered messages, skip silent signers and close expired requests. Return the next wake-up time."""
         if self.jobs.unread:
             return turn.now.monotonic_ms
         self.jobs.sweep(turn.now.wall_ms)
         late = self._asking.news.tick(turn)
         jobs = self.jobs.open()
         now_ms = turn.now.monotonic_ms
-        if self._looked_at_ms is None or now_ms - self._looked_at_ms >= LOOK_EVERY_MS:
-            self._looked_at_ms = now_ms
-            self._look(jobs, turn)
+        if self._checked_at_ms is None or now_ms - self._checked_at_ms >= LOOK_EVERY_MS:
+            self._checked_at_ms = now_ms
+            self._check_jobs(jobs, turn)
         soon = any(job.untold for job in jobs)
-        dues = [self._looked_at_ms + (LOOK_EVERY_MS if soon else REPEAT_MS)]
-        next_look_ms = self._looked_at_ms + LOOK_EVERY_MS  # woken before it, the loop would spin
+        dues = [self._checked_at_ms + (LOOK_EVERY_MS if soon else REPEAT_MS)]
+        next_look_ms = self._checked_at_ms + LOOK_EVERY_MS  # an earlier wake-up would make the loop spin
         dues += [max(next_look_ms, self._asking.due_ms(job)) for job in jobs if job.spared]
         return min(dues + late) if jobs else min(late, default=None)
 
-    def _look(self, jobs: Iterable[Job], turn: Turn) -> None:
+    def _check_jobs(self, jobs: Iterable[Job], turn: Turn) -> None:
         for job in jobs:
             if job.expires_at_ms < turn.now.wall_ms and job.current is None:
                 self._expire(job, turn)
@@ -319,37 +329,41 @@ class SigningHandler:
                 silent = set(session.members) - set(session.psigs)
                 job.stalled.update(silent)
                 self.sessions.pass_over(job, session, silent, turn)
-                self._voice.send_to_client(job, job.subject.client, turn)
+                self._replies.send_to_client(job, job.subject.client, turn)
             self._asking.go_on(job, turn)
             self._repeat(job, turn)
             self.sessions.advance(job, turn)
             if job.untold:
-                self._voice.send_to_client(job, job.subject.client, turn)
+                self._replies.send_to_client(job, job.subject.client, turn)
 
     def _repeat(self, job: Job, turn: Turn) -> None:
         session = job.current
         for node in job.nodes:
             wanted = job.wants_verdict(node, turn.now)
-            if wanted and self._presence.online(node, turn.now.monotonic_ms):  # else when it comes back
-                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+            # an offline node is asked when it reconnects
+            if wanted and self._presence.online(node, turn.now.monotonic_ms):
+                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
             if session is not None and node in session.members and node not in session.psigs:
-                self._voice.resend(Kind.ORDER, node, session.order, job, turn, session_id=session.session_id)
+                self._replies.resend(
+                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
+                )
 
     def _expire(self, job: Job, turn: Turn) -> None:
         self.sessions.close(job, "request-expired", turn)
-        self._voice.send_to_client(job, job.subject.client, turn)
+        self._replies.send_to_client(job, job.subject.client, turn)
 
     def heard(self, node: bytes) -> None:
-        """A node is there: if it was passed over for its silence, it may be asked again."""
+        """Note that a node sent a message, so that it may be chosen again if it was skipped for being silent."""
         for job in self.jobs.open():
             job.stalled.discard(node)
-        self._looked_at_ms = None  # it may be just the one that was missing
+        self._checked_at_ms = None  # this node may complete a quorum, so check at once
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """A node started, or came back: propose what is open again; its old nonces are gone."""
+        """Propose the open requests again to a node that restarted or reconnected, and discard its old nonces."""
         for job in self.jobs.open():
             if node in job.nodes and node not in job.spared:
-                # Until it answers: it does not know what its earlier life said, so it takes nothing back.
+                # Ask until it replies: after a restart it does not know its earlier verdict, so it would not
+                # withdraw it.
                 job.ask_again_at_ms[node] = turn.now.monotonic_ms
                 self.sessions.lost(job, node, turn)
-                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)

@@ -1,4 +1,4 @@
-"""What the coordinator says of requests: to clients how they stand, to nodes again what they have not answered."""
+"""The coordinator's outgoing signing messages: status reports to clients, and proposals and retries to nodes."""
 
 from __future__ import annotations
 
@@ -25,17 +25,19 @@ from cluster.requests.approvals import NONCE_LIFE_MS
 from cluster.wallets.charter import Charter
 
 REPEAT_MS = 2_000
-"""How long to wait before saying a thing again to a party that has not answered."""
+"""How long to wait for a reply before resending a message."""
 
 
 class SigningReplies:
-    """The coordinator's voice in signing."""
+    """Builds and sends the coordinator's signing messages."""
 
     def __init__(self, presence: Presence) -> None:
         self._presence = presence
 
     def send_to_client(self, job: Job, client: bytes, turn: Turn) -> None:
-        """Say to the client how its request stands: the final transaction, or every node's newest verdict."""
+        """Send the client its request's status: the final transaction, the partial signatures, or the latest
+        verdicts.
+        """
         job.untold = False
         if job.final is not None:
             turn.send_about(job, Kind.FINAL, client, job.final)
@@ -55,7 +57,7 @@ class SigningReplies:
         turn.send_about(job, Kind.STATUS, client, Status(job.state_now(turn.now), job.codes, nodes))
 
     def send_ended(self, trace: JobTrace, charter: Charter, turn: Turn) -> None:
-        """Say to the client how its request ended."""
+        """Send the client the outcome of an ended request."""
         body: Final | Status
         if trace.final is not None:
             kind, body = Kind.FINAL, trace.final
@@ -69,16 +71,16 @@ class SigningReplies:
 
     @staticmethod
     def propose(message: Message, node: bytes, turn: Turn) -> None:
-        """Say to a node, for the first time, that a client asks this."""
+        """Propose a client's request to a node for the first time."""
         header = message.header
         turn.send_about(header, Kind.PROPOSE, node, Propose(message.signed), life_ms=NONCE_LIFE_MS)
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
-        """Say to a client that its request is none."""
+        """Send a client the rejection of its request, with `code` as the reason."""
         turn.send_about(header, Kind.STATUS, header.sender, Status(Told.REJECTED, (code,), ()))
 
     def reach(self, job: Job, node: bytes, now: Now) -> str:
-        """How a node stands with a request, in one word."""
+        """Return a node's status for a request: online, unreachable, not-asked, misbehaved or version-mismatch."""
         if node in job.culprits:
             return "misbehaved"
         if node in job.stalled and not self._presence.mismatched(node):
@@ -100,7 +102,7 @@ class SigningReplies:
         *,
         session_id: bytes = NO_ID,
     ) -> None:
-        """Say it, unless it was said to this node less than REPEAT_MS ago (an order: this very order)."""
+        """Send a message unless the node got one of this kind, for this session, less than REPEAT_MS ago."""
         last = job.said_at_ms.get((kind, node + session_id))
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
             return

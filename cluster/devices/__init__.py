@@ -1,1 +1,1 @@
-"""The machines of clients and people. They believe only what they can check."""
+"""The state machines of clients and approvers. They trust only what they can verify."""

@@ -1,7 +1,7 @@
-"""What a client asked for before, from its own records: only what is about one coin is read again.
+"""Finds a client's earlier requests in its record log, by the coins that they spend.
 
-A client makes thousands of payments, each with up to half a megabyte of PSBT. So a command reads the letter of a
-request only where it may be the one that is meant, and keeps none of the others in memory.
+A client makes thousands of payments, each with a PSBT of up to 512 kB. A command therefore parses only the
+requests that may spend its coins, and keeps no others in memory.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from cluster.wallets.wallet import Wallet
 
 __all__ = ["Asked", "asked_before", "same_request"]
 
-_ENDS = frozenset({"cosigning", "final", "closed"})
+_OUTCOME_KINDS = frozenset({"cosigning", "final", "closed"})
 
 
 @dataclass(slots=True)
 class Asked:
-    """One request that this client made: its letter, and how it ended, if it has."""
+    """A request that this client made: its signed message and its outcome so far."""
 
     subject: Subject
     request: SignedMessage
@@ -35,7 +35,7 @@ class Asked:
     parts: tuple[SignerPart, ...] = ()
 
     def apply(self, entry: Body) -> None:
-        """Take a record about it into account: as it is written, and again when it is read."""
+        """Update the request from a record, either newly written or replayed from the log."""
         match entry:
             case CosigningRecord(parts=parts):
                 self.parts = parts
@@ -50,59 +50,62 @@ class Asked:
 def asked_before(
     records: Iterable[Record], wallets: Mapping[bytes, Wallet], *coins: bytes
 ) -> dict[bytes, Asked]:
-    """The requests that spend one of these coins, by request id; ValueError when one of them makes no sense.
+    """Return the requests that spend one of these coins, by request id. Raise ValueError for an invalid record.
 
     Args:
-        coins: the txids (32 bytes, internal order) that created them. Every PSBT that spends one has these bytes in
-            it, whatever its version.
-        wallets: the client's, by wallet id.
+        wallets: the client's wallets, by wallet id.
+        coins: the txids (32 bytes, internal byte order) that created the coins. Every PSBT that spends one
+        contains
+            these bytes, whatever its version.
     """
-    found: dict[bytes, Asked] = {}
+    requests: dict[bytes, Asked] = {}
     for height, record in enumerate(records):
-        is_about = record.kind == "request" and any(coin in record.body for coin in coins)
-        if is_about or (found and record.kind in _ENDS):
+        may_spend = record.kind == "request" and any(coin in record.body for coin in coins)
+        if may_spend or (requests and record.kind in _OUTCOME_KINDS):
             with sense_made_of(record, height):
-                _take(record, wallets, found)
-    return found
+                _apply_record(record, wallets, requests)
+    return requests
 
 
-def _take(record: Record, wallets: Mapping[bytes, Wallet], found: dict[bytes, Asked]) -> None:
+def _apply_record(record: Record, wallets: Mapping[bytes, Wallet], requests: dict[bytes, Asked]) -> None:
     entry = read(record)
     match entry:
         case RequestRecord(request=request):
             message = open_inner(request, Kind.REQUEST)
             assert isinstance(message.body, Request)
-            # One library: it was written down when one had read it, and what the second refuses must not lock the coin.
+            # Parse with one library only, as when it was stored: a request that the second rejects must not
+            # lock the coin.
             try:
-                about = read_once(wallets[record.wallet_id], message.body, message.header.sender)
+                subject = read_once(wallets[record.wallet_id], message.body, message.header.sender)
             except BadRequest:
-                return  # nor must what an earlier release read and this one refuses
-            found[about.request_id] = Asked(about, request, message.header.expires_at_ms)
-        case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in found:
-            found[entry.request_id].apply(entry)
+                return  # nor must a request that an earlier release accepted and this one rejects
+            requests[subject.request_id] = Asked(subject, request, message.header.expires_at_ms)
+        case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in requests:
+            requests[entry.request_id].apply(entry)
         case _:
             pass
 
 
 def same_request(before: Iterable[Asked], subject: Subject, wall_ms: int) -> Asked | None:
-    """Return the earlier request with the same PSBT that is signed, by all or by all nodes, or still alive.
+    """Return an earlier request with the same PSBT that is signed, partly signed or still open, or None.
 
-    Another PSBT of the same transaction is another request: the nodes would judge what the user was not shown. The one
-    exception protects a co-signer's key: once its nonces were signed with, only that result is ever given out.
+    A different PSBT of the same transaction counts as a new request, or the nodes would judge something that
+    the user was not shown. The one exception protects a cosigner's key: once its nonces have been signed with,
+    only that result is ever returned.
     """
-    # Of two commands that waited for one request, one may have given it up and the other heard of its signature.
-    going_on = (asked for asked in before if asked.signed is not None or not asked.closed)
-    mine = [asked for asked in going_on if asked.subject.spend_id == subject.spend_id]
-    committed = [asked for asked in mine if asked.subject.offers.pubnonces & subject.offers.pubnonces]
+    # If two commands waited for one request, one may have closed it while the other received its signature.
+    usable = (asked for asked in before if asked.signed is not None or not asked.closed)
+    same_spend = [asked for asked in usable if asked.subject.spend_id == subject.spend_id]
+    committed = [asked for asked in same_spend if asked.subject.offers.pubnonces & subject.offers.pubnonces]
     psbt_id = subject.psbt_id
     alike = [
         asked
-        for asked in mine
+        for asked in same_spend
         if (asked.subject.psbt_id, asked.subject.note, asked.subject.intent)
         == (psbt_id, subject.note, subject.intent)
     ]
     same = committed or [asked for asked in alike if asked.subject.offers == subject.offers]
     signed = [asked for asked in (*alike, *committed) if asked.signed is not None]
-    went_out = [asked for asked in same if asked.parts]
+    partly_signed = [asked for asked in same if asked.parts]
     alive = [asked for asked in same if asked.expires_at_ms > wall_ms and asked.subject.psbt_id == psbt_id]
-    return next(iter((*reversed(signed), *went_out, *reversed(alive))), None)
+    return next(iter((*reversed(signed), *partly_signed, *reversed(alive))), None)

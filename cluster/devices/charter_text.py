@@ -1,6 +1,6 @@
-"""From what a person writes of a wallet to the parts of its charter: outsiders, the favourite quorum, leaves.
+"""Parses a user's wallet options into charter parts: outsiders, the favourite quorum and recovery leaves.
 
-Leaves are written as in a descriptor, with names for keys: `and_v(v:pk(heir),older(52560))`. A lock time may also
+Leaves use descriptor syntax with names in place of keys: `and_v(v:pk(heir),older(52560))`. A timelock may also
 be a duration (`older(365d)`) or a date (`after(2030-01-31)`).
 """
 
@@ -28,14 +28,14 @@ _SPAN = re.compile(r"([0-9]{1,6})([dh])")
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _UNIT_S = 512
 _HELP = (
-    "write `NAME=MINISCRIPT`, such as `inheritance=and_v(v:pk(heir),older(52560))`; inside stand pk(NAME), "
+    "write `NAME=MINISCRIPT`, such as `inheritance=and_v(v:pk(heir),older(52560))`; the signers can be pk(NAME), "
     "pk(musig(NAME,NAME)), pk(frost(WALLET)) or multi_a(2,NAME,NAME,NAME)"
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """What the text gives, with participants by number."""
+    """The parsed wallet options, with participants given by index."""
 
     outsiders: tuple[Outsider, ...] = ()
     leaves: tuple[LeafPlan, ...] = ()
@@ -43,13 +43,13 @@ class Parts:
 
     @property
     def cosigning(self) -> int:
-        """How many outsiders cosign."""
+        """The number of outsiders that cosign."""
         return sum(outsider.cosigns for outsider in self.outsiders)
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """What a person asks for; `threshold` 0 means everybody."""
+    """A user's unparsed options for a new wallet. A `threshold` of 0 means that everyone must sign."""
 
     scheme: str
     threshold: int = 0
@@ -59,22 +59,22 @@ class Template:
     leaves: tuple[str, ...] = ()
 
     def parts(self, members: Sequence[str], wallets: Mapping[str, Proposed]) -> Parts:
-        """The parts of a charter of these members; UsageError names what is wrong with the text.
+        """Parse the options for a wallet with these members. Raise UsageError if one is invalid.
 
         Args:
-            wallets: the finished wallets known here, which `frost(NAME)` may name.
+            wallets: the finished wallets that `frost(NAME)` may refer to.
         """
         cosigning = [_outsider(text, "--cosigner", cosigns=True) for text in self.cosigners]
         outsiders = (*cosigning, *(_outsider(text, "--heir", cosigns=False) for text in self.heirs))
         names = [*members, *(outsider.name for outsider in outsiders)]
         leaves = tuple(_leaf(text, names, wallets) for text in self.leaves)
-        favourite = _numbers(self.favourite, names, "--favourite") if self.favourite else ()
+        favourite = _participant_indexes(self.favourite, names, "--favourite") if self.favourite else ()
         return Parts(outsiders, leaves, favourite)
 
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """A wallet's scheme, threshold and parts."""
+    """A new wallet's scheme, threshold and parsed options."""
 
     scheme: str
     threshold: int
@@ -82,18 +82,20 @@ class Shape:
 
     @property
     def spec(self) -> str:
-        """The versions of the scheme's specifications that this program speaks."""
+        """The specification versions that this program uses for the scheme."""
         return spec_of(self.scheme)
 
     def favourite(self, members: int) -> tuple[int, ...]:
-        """Who signs a tree by its key path: as asked for, or the first so many."""
+        """Return the key-path quorum of a quorum tree: the requested one, or else the first `threshold`
+        participants.
+        """
         cosigners = members + self.parts.cosigning
         if self.scheme != MUSIG2_SCHEME or self.threshold >= cosigners:
             return self.parts.favourite
         return self.parts.favourite or tuple(range(self.threshold))
 
     def fits(self, charter: Charter) -> bool:
-        """Whether a charter has this shape."""
+        """Return True if a charter has this scheme, threshold, outsiders, leaves and favourite quorum."""
         return (charter.scheme, charter.t, charter.outsiders, charter.leaves, charter.favourite) == (
             self.scheme,
             self.threshold,
@@ -110,13 +112,16 @@ def _outsider(text: str, option: str, *, cosigns: bool) -> Outsider:
     return Outsider(name, key.strip(), cosigns)
 
 
-def _numbers(text: str, names: Sequence[str], option: str) -> tuple[int, ...]:
+def _participant_indexes(text: str, names: Sequence[str], option: str) -> tuple[int, ...]:
     wanted = [name.strip() for name in text.split(",")]
     unknown = [name for name in wanted if name not in names]
     if unknown:
-        raise UsageError(f"{option}: {unknown[0]} is no participant ({', '.join(names)})")
+        raise UsageError(
+            f"{option}: {unknown[0]} is not a participant; choose from {', '.join(names)}",
+            code="unknown-participant",
+        )
     if len(set(wanted)) != len(wanted):
-        raise UsageError(f"{option}: a name stands twice")
+        raise UsageError(f"{option}: duplicate name", code="duplicate-name")
     return tuple(sorted(names.index(name) for name in wanted))
 
 
@@ -132,32 +137,36 @@ def _leaf(text: str, names: Sequence[str], wallets: Mapping[str, Proposed]) -> L
         older, after = (
             (_older(timed["until"]), 0) if timed["lock"] == "older" else (0, _after(timed["until"]))
         )
-    if found := _MUSIG.fullmatch(inner):
-        keys = _numbers(found["keys"], names, f"--leaf {name}")
+    if matched := _MUSIG.fullmatch(inner):
+        keys = _participant_indexes(matched["keys"], names, f"--leaf {name}")
         return LeafPlan(name, "musig", keys, len(keys), older, after)
-    if found := _FROST.fullmatch(inner):
-        other = wallets.get(found["wallet"])
+    if matched := _FROST.fullmatch(inner):
+        other = wallets.get(matched["wallet"])
         if other is None or other.wallet is None:
-            raise UsageError(f"--leaf {name}: no finished wallet {found['wallet']} is known here")
+            raise UsageError(
+                f"--leaf {name}: no finished wallet {matched['wallet']} is known here", code="unknown-wallet"
+            )
         if other.charter.scheme != FROST_SCHEME:
             raise UsageError(
-                f"--leaf {name}: {found['wallet']} is no FROST wallet; name its members, as in musig(...)"
+                f"--leaf {name}: {matched['wallet']} is not a FROST wallet; list its members in musig(...) instead"
             )
         key = other.wallet.public.key.key.public_key
         return LeafPlan(name, "frost", (), 0, older, after, other.charter.wallet_id, key)
-    if found := _MULTI.fullmatch(inner):
-        keys = _numbers(found["keys"], names, f"--leaf {name}")
-        return LeafPlan(name, "multi", keys, int(found["needed"]), older, after, NO_ID)
-    if found := _PK.fullmatch(inner):
-        return LeafPlan(name, "pk", _numbers(found["key"], names, f"--leaf {name}"), 1, older, after)
+    if matched := _MULTI.fullmatch(inner):
+        keys = _participant_indexes(matched["keys"], names, f"--leaf {name}")
+        return LeafPlan(name, "multi", keys, int(matched["needed"]), older, after, NO_ID)
+    if matched := _PK.fullmatch(inner):
+        return LeafPlan(
+            name, "pk", _participant_indexes(matched["key"], names, f"--leaf {name}"), 1, older, after
+        )
     raise UsageError(f"--leaf {name}: {_HELP}")
 
 
 def _older(text: str) -> int:
     if text.isdecimal() and 0 < int(text) <= 0xFFFF:
         return int(text)
-    found = _SPAN.fullmatch(text)
-    seconds = int(found[1]) * (86_400 if found[2] == "d" else 3_600) if found else 0
+    span = _SPAN.fullmatch(text)
+    seconds = int(span[1]) * (86_400 if span[2] == "d" else 3_600) if span else 0
     units = -(-seconds // _UNIT_S)
     if not 0 < units <= 0xFFFF:
         raise UsageError(

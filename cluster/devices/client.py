@@ -1,8 +1,7 @@
-"""A client: asks for signatures and proposes wallets, and believes of the answers only what it can check.
+"""The client state machine, which requests signatures and proposes wallets. It does no I/O.
 
-A pure machine like the others. What the coordinator says of states is shown as its word; verdicts count as their
-node's only with the node's signature, a transaction only when it verifies whole, a wallet only with its recovery
-data and every member's acknowledgement.
+States that the coordinator reports are shown but not trusted. A verdict needs its node's signature, a
+transaction must fully verify, and a wallet needs valid recovery data and every member's acknowledgement.
 """
 
 from __future__ import annotations
@@ -69,16 +68,16 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet
 
 REQUEST_LIFE_MS = 24 * 3_600_000
-"""How long a request may wait for its quorum unless the client says otherwise."""
+"""The default time that a request may wait for its quorum."""
 
 
 class Client(Device):
-    """One client of one cluster, over one coordinator at a time; what it asks of several is one request."""
+    """A client of one cluster. It uses one coordinator at a time, and resends the same request after a failover."""
 
     FALSEHOODS = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
 
     def __init__(self, *, book: WalletBook, **enrolled: Unpack[Enrolled]) -> None:
-        """Go on from what its records say (`WalletBook.of`)."""
+        """Resume from the state in `book` (see `WalletBook.of`)."""
         super().__init__(**enrolled)
         self.book = book
         self.signing: dict[bytes, SigningView] = {}
@@ -91,7 +90,7 @@ class Client(Device):
         self._swaps: SwapSearch | None = None
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Say Hello; what is open is asked about once a coordinator has answered."""
+        """Send `Hello`. Open requests are queried once a coordinator has replied."""
         turn = self._turn(now, entropy)
         self._greet(turn)
         return turn.step(now.monotonic_ms + REPEAT_MS)
@@ -108,14 +107,14 @@ class Client(Device):
         intent: SignedMessage | None = None,
         leaf: str = "",
     ) -> tuple[bytes, Step]:
-        """Ask for signatures; the request id (32 bytes) and what to say. Raises BadRequest when it makes no sense."""
+        """Request signatures for a PSBT. Return the 32-byte request id and the step, or raise BadRequest."""
         subject = read_once(wallet, Request(psbt, note, NO_ID, intent, leaf), self._message_signer.public)
         return self.ask_for(subject, now, entropy, life_ms=life_ms)
 
     def ask_for(
         self, read: Subject, now: Now, entropy: bytes, *, life_ms: int = REQUEST_LIFE_MS
     ) -> tuple[bytes, Step]:
-        """As `request`, for what `read_once` read; the second library reads it while the letter is on its way."""
+        """Request signatures for a subject from `read_once`. The second PSBT library checks it after it is sent."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.asked_with(nonce)
@@ -136,37 +135,37 @@ class Client(Device):
     def propose(
         self, charter: Charter, now: Now, entropy: bytes, *, life_ms: int = REQUEST_LIFE_MS
     ) -> tuple[bytes, Step]:
-        """Propose a wallet; the charter's digest (32 bytes) and what to say."""
+        """Propose a wallet. Return the charter's 32-byte digest and the step."""
         turn = self._turn(now, entropy)
-        exact = encode(charter)
-        subject = digest(exact)
+        encoded = encode(charter)
+        subject = digest(encoded)
         outgoing = turn.send(
             Kind.KEYGEN_REQUEST,
             self.coordinator,
-            KeygenRequest(exact),
+            KeygenRequest(encoded),
             wallet_id=charter.wallet_id,
             request_id=subject,
             life_ms=life_ms,
         )
         message = SignedMessage(outgoing.letter, outgoing.signature)
-        turn.store(CharterRecord(now.wall_ms, message, exact), charter.wallet_id)
+        turn.store(CharterRecord(now.wall_ms, message, encoded), charter.wallet_id)
         self.keygen[subject] = KeygenView(charter, message)
         return subject, self._said(turn)
 
-    def cosign(self, request_id: bytes, said: Cosigned, now: Now, entropy: bytes) -> Step:
-        """Hand in what participants that are not nodes added to a partly signed request."""
+    def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
+        """Submit what external cosigners added to a partly signed request."""
         turn = self._turn(now, entropy)
         wallet_id = self.signing[request_id].subject.wallet.wallet_id
         for coordinator in self._turning.all:
-            turn.send(Kind.COSIGNED, coordinator, said, wallet_id=wallet_id, request_id=request_id)
+            turn.send(Kind.COSIGNED, coordinator, additions, wallet_id=wallet_id, request_id=request_id)
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
-        """Ask every node of a wallet to show that it signs; `copy` is what a copy of it comes to (`copy_digest`)."""
+        """Start a drill in which every node proves that it can sign. `copy` is the `copy_digest` of a backup."""
         turn = self._turn(now, entropy)
         body = DrillRequest(turn.random(), now.wall_ms, copy)
         drill = drill_id(wallet.wallet_id, self._message_signer.public, body)
-        said = turn.send(
+        outgoing = turn.send(
             Kind.DRILL_REQUEST,
             self.coordinator,
             body,
@@ -174,11 +173,13 @@ class Client(Device):
             request_id=drill,
             life_ms=DRILL_LIFE_MS,
         )
-        self.drills[drill] = DrillView(wallet, SignedMessage(said.letter, said.signature), drill, body)
+        self.drills[drill] = DrillView(
+            wallet, SignedMessage(outgoing.letter, outgoing.signature), drill, body
+        )
         return drill, self._said(turn)
 
     def try_out(self, read: Subject, now: Now, entropy: bytes) -> tuple[Trial, Step]:
-        """Ask every node what it would say of this; nothing comes of it, here or there."""
+        """Start a trial, which asks each node how it would judge a payment without storing or signing anything."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.asked_with(nonce)
@@ -193,7 +194,7 @@ class Client(Device):
         return trial, self._said(turn)
 
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
-        """Ask every coordinator which wallets the cluster has; what comes of it is in the search."""
+        """Ask every coordinator for the cluster's wallets. The results arrive in the returned search."""
         turn = self._turn(now, entropy)
         self.search = WalletSearch(self.roster, turn.random(), self._turning.all)
         self.search.ask(turn)
@@ -207,13 +208,13 @@ class Client(Device):
         return self._swaps, self._said(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Ask for a bundle, or hand in an offline node's answer; `courier` hears what comes of it."""
+        """Request a bundle, or submit an air-gapped signer's answer. The reply arrives in `courier`."""
         turn = self._turn(now, entropy)
         self.courier.ask(ask, self._turning.all, turn)
         return self._said(turn)
 
     def give_up(self, subject: bytes, now: Now, entropy: bytes) -> Step:
-        """Remember how a request or a proposed wallet ended that came to nothing: it is not gone on with."""
+        """Record that a request or proposed wallet failed, so that it is not resumed."""
         turn = self._turn(now, entropy)
         if subject in self.signing:
             view = self.signing[subject]
@@ -226,12 +227,12 @@ class Client(Device):
         return self._said(turn)
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
-        """How far the clocks of coordinators, and of nodes that are there, are ahead of this one."""
+        """Return how far each coordinator's and online node's clock is ahead of this one, by identity key."""
         beats = {node: seen.beat for node, seen in self.cluster.nodes.items() if seen.reach == "online"}
         nodes = {node: beat.clock_ms - now.wall_ms for node, beat in beats.items() if beat is not None}
         return super().clocks_ahead_ms(now) | nodes
 
-    # Inside.
+    # Internals.
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)
@@ -242,12 +243,14 @@ class Client(Device):
                 pass
 
     def _stalls(self) -> bool:
-        """Something is open; that an owner is being asked is not an excuse, as the answer may be kept back."""
+        """Return True if a request or drill is open, even for an owner's approval, which a coordinator could
+        withhold.
+        """
         drilled = (not drill.over and not drill.rejected for drill in self.drills.values())
         return any(view.open for view in self.signing.values()) or any(drilled)
 
     def _turned(self) -> None:
-        """What has not ended goes to the next coordinator as the very same letter."""
+        """Mark unfinished requests as unsent, so that the next coordinator receives the identical messages."""
         for view in self.signing.values():
             if view.open:
                 view.ask_another()
@@ -256,7 +259,7 @@ class Client(Device):
                 plan.state = Told.UNSENT
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Ask how things stand; again go the letters that nobody has acknowledged: the same request, not another."""
+        """Query the status of open requests, and return the unacknowledged messages to resend unchanged."""
         wall_ms = turn.now.wall_ms
         if self.search is not None:
             self.search.ask(turn)
@@ -265,17 +268,18 @@ class Client(Device):
         unheard: list[SignedMessage] = []
         asked = []
         for request_id, view in self.signing.items():
-            if _is_unheard(view, wall_ms):
+            if _needs_resend(view, wall_ms):
                 unheard.append(view.request)
             elif view.final is None and view.state not in ENDED:
                 asked.append((view.subject.wallet.wallet_id, request_id))
         for subject, plan in self.keygen.items():
-            if _is_unheard(plan, wall_ms):
+            if _needs_resend(plan, wall_ms):
                 unheard.append(plan.request)
             elif plan.wallet is None and plan.state not in {Told.FAILED, Told.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
         unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
-        for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:  # a coordinator that answers is there
+        # with nothing open, an empty query serves as a ping
+        for wallet_id, request_id in asked or [(NO_ID, NO_ID)]:
             self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
         return [Outgoing(self.coordinator, message.letter, message.signature) for message in unheard]
 
@@ -289,9 +293,9 @@ class Client(Device):
             case OpenList() | WalletShown() | Status() if self.search and request_id == self.search.question:
                 self.search.receive(message, turn)
             case Status() | Busy() as said if sender != self.coordinator:
-                self._overhear(request_id, said)
+                self._receive_from_other(request_id, said)
             case Status() | PartlySigned() | Final() as said if view is not None:
-                if view.read_again():  # else, whatever became of it, it is not what this client meant
+                if view.read_again():  # otherwise the two PSBT libraries disagree, and no outcome is accepted
                     self._receive(view, said, turn)
             case Status() as status if request_id in self.keygen:
                 self.keygen[request_id].receive(status)
@@ -308,76 +312,78 @@ class Client(Device):
             case BundleTold() as told:
                 self.courier.receive(message, told)
             case Busy():
-                self.trouble = "the coordinator is busy; the request is repeated"
+                self.trouble = "the coordinator is busy; retrying the request"
             case _:
-                raise BadMessage("letter-kind", f"a client has no use for a {message.header.kind.name}")
+                raise BadMessage("letter-kind", f"unexpected {message.header.kind.name} message at a client")
 
-    def _receive(self, view: SigningView, said: Status | PartlySigned | Final, turn: Turn) -> None:
-        """What a coordinator says of a request; what its nodes signed is proven, and remembered once."""
+    def _receive(self, view: SigningView, reply: Status | PartlySigned | Final, turn: Turn) -> None:
+        """Handle a coordinator's reply about a request. Signatures are verified, and stored only once."""
         subject, at_ms = view.subject, turn.now.wall_ms
-        match said:
+        match reply:
             case Status():
-                self._receive_state(view, said, turn.now)
+                self._receive_state(view, reply, turn.now)
             case PartlySigned():
-                view.receive_parts(said.parts)
+                view.receive_parts(reply.parts)
                 if view.final is None and not view.asked.parts:
                     turn.store(
                         CosigningRecord(at_ms, subject.request_id, view.parts), subject.wallet.wallet_id
                     )
             case Final():
-                view.receive_final(said)
+                view.receive_final(reply)
                 if view.signed is None:
-                    signed = (said.signatures, said.signers, said.transaction)
-                    kept = FinalRecord(at_ms, subject.request_id, *signed, *subject.next_indexes)
-                    turn.store(kept, subject.wallet.wallet_id)
+                    signed = (reply.signatures, reply.signers, reply.transaction)
+                    record = FinalRecord(at_ms, subject.request_id, *signed, *subject.next_indexes)
+                    turn.store(record, subject.wallet.wallet_id)
 
     def _receive_wallet(self, plan: KeygenView, final: KeygenFinal, turn: Turn) -> None:
         plan.receive_final(final, self.book.known)
-        exact, wallet_id, at_ms = encode(plan.charter), plan.charter.wallet_id, turn.now.wall_ms
-        if self.book.proposed[digest(exact)].wallet is None:
-            turn.store(WalletRecord(at_ms, exact, final.recovery_data), wallet_id)
+        encoded, wallet_id, at_ms = encode(plan.charter), plan.charter.wallet_id, turn.now.wall_ms
+        if self.book.proposed[digest(encoded)].wallet is None:
+            turn.store(WalletRecord(at_ms, encoded, final.recovery_data), wallet_id)
             turn.store(WalletComplete(at_ms, final.acks), wallet_id)
 
-    def _receive_drill(self, drill: DrillView, said: Status | DrillFinal, sender: bytes, turn: Turn) -> None:
-        if isinstance(said, DrillFinal):
-            drill.receive(said, self.roster.cluster_id)
+    def _receive_drill(self, drill: DrillView, reply: Status | DrillFinal, sender: bytes, turn: Turn) -> None:
+        if isinstance(reply, DrillFinal):
+            drill.receive(reply, self.roster.cluster_id)
         if not drill.over and self._drill_ends(drill, sender):
-            self._end_drill(drill, said, turn)
+            self._end_drill(drill, reply, turn)
 
-    def _end_drill(self, drill: DrillView, said: Status | DrillFinal, turn: Turn) -> None:
-        if isinstance(said, Status):
-            drill.reject(next(iter(said.codes), "rejected"))
+    def _end_drill(self, drill: DrillView, reply: Status | DrillFinal, turn: Turn) -> None:
+        if isinstance(reply, Status):
+            drill.reject(next(iter(reply.codes), "rejected"))
             return
         drill.over = True
         if drill.whole:
-            kept = DrillPassed(turn.now.wall_ms, drill.drill_id, tuple(sorted(drill.proven)))
-            turn.store(kept, drill.wallet.wallet_id)
+            record = DrillPassed(turn.now.wall_ms, drill.drill_id, tuple(sorted(drill.proven)))
+            turn.store(record, drill.wallet.wallet_id)
 
-    def _overhear(self, request_id: bytes, said: Status | Busy) -> None:
-        """How things stand is the word of the one that is asked; of another, only that it carries a request still."""
-        if request_id in self.signing and isinstance(said, Status) and said.state not in ENDED:
+    def _receive_from_other(self, request_id: bytes, reply: Status | Busy) -> None:
+        """Handle a status from a coordinator other than the current one, noting only that the request is still open."""
+        if request_id in self.signing and isinstance(reply, Status) and reply.state not in ENDED:
             self.signing[request_id].given_up_by.clear()
 
     def _receive_state(self, view: SigningView, status: Status, now: Now) -> None:
-        """How a coordinator says that a request stands; that nothing comes of it, all must say, or nodes sign it."""
+        """Apply a request's status. A failure is final only if all coordinators report it or signed verdicts
+        prove it.
+        """
         try:
             view.receive(status, now.wall_ms)
         except BadMessage:
-            view.ask_another()  # nothing of it counts
+            view.ask_another()  # discard everything that this coordinator reported
             self._turning.doubt(self.coordinator)
             raise
         given_up = view.final is None and (view.state in ENDED or view.hopeless)
         if not given_up:
-            view.given_up_by.clear()  # from here on, all must say it anew
+            view.given_up_by.clear()  # every coordinator must report the failure again
         elif not view.is_over(now.wall_ms) and not self._asked_all(view):
             view.ask_another()
 
     def _drill_ends(self, drill: DrillView, sender: bytes) -> bool:
-        """Whether a drill that a coordinator has ended is over: all nodes signed, or nobody else is to be asked."""
+        """Return True if a drill is over, because all nodes signed or no other coordinator is left to ask."""
         return drill.whole or (sender == self.coordinator and self._asked_all(drill))
 
     def _asked_all(self, view: SigningView | DrillView) -> bool:
-        """Nothing comes of it here; whether the others were asked already. Else the next one is asked now."""
+        """Note a failure at the current coordinator. Return True if all were tried; otherwise fail over to the next."""
         since = view.given_up_by.setdefault(self.coordinator, self._turning.turned)
         if since < self._turning.turned or len(view.given_up_by) == len(self._turning.all):
             return True
@@ -385,13 +391,13 @@ class Client(Device):
         return False
 
     def _receive_cluster(self, status: Status) -> None:
-        """Who is there: the coordinator's word, and with it each node's own."""
+        """Store the coordinator's report of which nodes are online, with each node's signed heartbeat."""
         for node in status.nodes:
             beat = None if node.beat is None else read_beat(node.beat, node.node, self.roster.cluster_id)
             self.cluster.nodes[node.node] = NodeView(node.reach, beat=beat)
         self.cluster.heard = True
 
 
-def _is_unheard(view: SigningView | KeygenView, wall_ms: int) -> bool:
-    """Whether the letter itself must be said again; once it has expired, only its state can be asked for."""
+def _needs_resend(view: SigningView | KeygenView, wall_ms: int) -> bool:
+    """Return True if the request must be resent. Once it has expired, only its status can be queried."""
     return view.state == Told.UNSENT and header_of(view.request.letter).expires_at_ms >= wall_ms

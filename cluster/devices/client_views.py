@@ -1,7 +1,7 @@
-"""What a client knows of what it asked, and what it believes of the answers, which is what it can verify itself.
+"""A client's view of its requests, proposed wallets and drills, with the checks on the coordinator's replies.
 
-A verdict counts as its node's with the node's signature, a transaction when it verifies whole, a wallet with its
-recovery data and every member's acknowledgement; states and reach are the coordinator's word.
+A verdict needs its node's signature, a transaction must fully verify, and a wallet needs valid recovery data
+and every member's acknowledgement. States and reachability are the coordinator's unverified claims.
 """
 
 from __future__ import annotations
@@ -38,12 +38,14 @@ from cluster.wallets.wallet import Wallet, read_wallet
 from taproot import SignedTransaction
 
 ENDED = frozenset({Told.REFUSED, Told.REJECTED, Told.EXPIRED, Told.CLOSED, Told.FAILED})
-"""The states in which nothing more is said of a request or a proposed wallet."""
+"""The terminal failure states of a request or a proposed wallet."""
 
 
 @dataclass(slots=True)
 class NodeView:
-    """One node as far as the client knows: the coordinator's word on its reach, its own signed verdict or heartbeat."""
+    """A client's view of a node: its reachability as the coordinator reports it, and its signed verdict or
+    heartbeat.
+    """
 
     reach: str
     verdict: Verdict | None = None
@@ -52,20 +54,21 @@ class NodeView:
 
     @property
     def refuses(self) -> bool:
-        """Whether it refuses, by its own signature."""
+        """True if the node signed a refusal."""
         return self.verdict is not None and self.verdict.decision is Decision.REFUSE
 
     def clock_off_ms(self, wall_ms: int) -> int:
-        """How far its clock is ahead of this one, where it speaks and no letter of it can count; else 0."""
+        """Return how far an online node's clock is ahead of ours, or 0 if the offset is within a message's lifetime."""
         off_ms = 0 if self.beat is None or self.reach != "online" else self.beat.clock_ms - wall_ms
         return off_ms if abs(off_ms) > MESSAGE_LIFE_MS else 0
 
 
 @dataclass(slots=True)
 class SigningView:
-    """One request as far as the client knows; `given_up_by` is who said that nothing comes of it, after which turn.
+    """A client's view of one signing request.
 
-    `fault` is what the second reading of the PSBT found against the first: then nothing is believed of it any more.
+    `given_up_by` maps each coordinator that reported failure to the failover count at that time. `fault` is set
+    if the second PSBT library disagrees with the first, after which no reply is accepted.
     """
 
     asked: Asked
@@ -80,21 +83,21 @@ class SigningView:
 
     @property
     def subject(self) -> Subject:
-        """What it is about."""
+        """The parsed request."""
         return self.asked.subject
 
     @property
     def request(self) -> SignedMessage:
-        """The letter that asked."""
+        """The client's signed request message."""
         return self.asked.request
 
     @property
     def signed(self) -> Signed | None:
-        """How it was signed, once that is on record."""
+        """The request's signatures once they are stored, or None."""
         return self.asked.signed
 
     def read_again(self) -> bool:
-        """Have a second library read what was asked for, once the letter has left; whether it reads the same."""
+        """Check the sent request with the second PSBT library, once. Return True if both libraries agree."""
         if not self._is_read_twice:
             self._is_read_twice = True
             try:
@@ -104,7 +107,7 @@ class SigningView:
         return self.fault is None
 
     def receive(self, status: Status, wall_ms: int) -> None:
-        """How the coordinator says that it stands; what is signed stays so."""
+        """Apply the coordinator's status report, unless the request is already signed."""
         if self.final is not None:
             return
         self.state, self.codes = status.state, status.codes
@@ -112,19 +115,19 @@ class SigningView:
 
     @property
     def open(self) -> bool:
-        """Whether something may still come of it: a state such as `final` is none without what proves it."""
+        """True until the request ends or its signatures are verified. A bare claim of `final` does not close it."""
         return self.final is None and not self.parts and self.state not in ENDED
 
     @property
     def hopeless(self) -> bool:
-        """Whether those who are said to have misbehaved, and those who refuse, leave too few to sign."""
+        """True if some nodes are reported as misbehaving, and without them and the refusing nodes no quorum remains."""
         misbehaved = {node for node, seen in self.nodes.items() if seen.reach == "misbehaved"}
         return bool(misbehaved) and not self._possible_without(
             misbehaved | {node for node, seen in self.nodes.items() if seen.refuses}
         )
 
     def is_over(self, wall_ms: int) -> bool:
-        """Whether it needs nobody's word that nothing comes of it: its time is over, or nodes sign that they refuse."""
+        """Return True if the request provably failed: it has expired, or signed refusals leave no quorum."""
         if self.state == Told.EXPIRED and self.asked.expires_at_ms < wall_ms:
             return True
         refusing = {
@@ -135,7 +138,7 @@ class SigningView:
         return not self._possible_without(refusing)
 
     def ask_another(self) -> None:
-        """Nothing that a coordinator said of it counts any more, but what nodes signed."""
+        """Discard the coordinator's unverified claims about the request, keeping what the nodes signed."""
         self.state, self.codes = Told.UNSENT, ()
         for seen in self.nodes.values():
             seen.reach = "" if seen.reach == "misbehaved" else seen.reach
@@ -144,9 +147,10 @@ class SigningView:
         return self.subject.possible_without(self.subject.wallet.charter.participants(nodes))
 
     def receive_parts(self, parts: tuple[SignerPart, ...]) -> None:
-        """The nodes' part of the signatures: believed only when each is valid for this very request.
+        """Verify and keep the nodes' partial signatures for a cosigner. Raise BadMessage if any is invalid.
 
-        The first stays: the last signer committed to nonces once, and two files of them would take its key.
+        The first set is never replaced: the cosigner committed to its nonces once, and signing two sets would
+        leak its key.
         """
         if self.final is not None:
             return
@@ -157,20 +161,22 @@ class SigningView:
         self.state, self.parts = Told.COSIGNING, self.asked.parts or parts
 
     def receive_final(self, final: Final) -> None:
-        """The signatures: believed only when they finish this very request, into this very transaction."""
+        """Accept the final transaction. Raise BadMessage unless the signatures finalise this request into
+        exactly it.
+        """
         try:
             transaction = self.subject.finalise(Signed(final.signatures, final.signers))
         except BadRequest as bad:
             raise BadMessage("final-invalid", str(bad)) from None
         if transaction != final.transaction:
-            raise BadMessage("final-invalid", "the transaction is not what these signatures finish")
+            raise BadMessage("final-invalid", "the transaction does not match its signatures")
         self.final = SignedTransaction(transaction, self.subject.spend.txid)
         self.state = Told.FINAL
 
 
 @dataclass(slots=True)
 class KeygenView:
-    """One proposed wallet as far as the client knows."""
+    """A client's view of one proposed wallet."""
 
     charter: Charter
     request: SignedMessage
@@ -181,18 +187,18 @@ class KeygenView:
     acks: tuple[bytes, ...] = ()
 
     def receive(self, status: Status) -> None:
-        """How the coordinator says that it stands; a wallet that is here stays so."""
+        """Apply the coordinator's status report, unless the wallet is already complete."""
         if self.wallet is not None:
             return
         self.state, self.codes = status.state, status.codes
         self.nodes = {node.node: NodeView(node.reach) for node in status.nodes}
 
     def receive_final(self, final: KeygenFinal, known: Known) -> None:
-        """The wallet: believed with recovery data that fits the charter, and every member's acknowledgement."""
+        """Accept the finished wallet. Raise BadMessage if its recovery data or any acknowledgement is invalid."""
         try:
             wallet = read_wallet(self.charter, final.recovery_data, known)
         except KeygenTrouble as trouble:
-            raise BadMessage(trouble.code, "the recovery data does not fit the charter") from None
+            raise BadMessage(trouble.code, "the recovery data does not match the charter") from None
         if not wallet.acknowledged(final.acks):
             raise BadMessage("keygen-acks", "an acknowledgement is missing")
         self.state, self.codes, self.acks = Told.COMPLETE, (), final.acks
@@ -201,7 +207,7 @@ class KeygenView:
 
 @dataclass(slots=True)
 class ClusterView:
-    """Who the coordinator says is there. What came before it `greeted` this client, it had kept for it."""
+    """The nodes' reachability as the coordinator reports it. Messages before `greeted` is set were queued earlier."""
 
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     heard: bool = False
@@ -209,39 +215,39 @@ class ClusterView:
 
 
 def check_versions(hello: Hello) -> None:
-    """BadMessage, with both versions named, for a coordinator that speaks others than this program."""
+    """Raise BadMessage, naming both versions, if the coordinator's protocol or scheme versions differ from ours."""
     if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:
         raise BadMessage(
             "version-mismatch",
-            f"the coordinator speaks protocol {hello.protocol}, {', '.join(hello.schemes)}; "
-            f"this program {PROTOCOL_VERSION}, {', '.join(SCHEMES)}",
+            f"the coordinator uses protocol {hello.protocol}, {', '.join(hello.schemes)}; "
+            f"this program uses {PROTOCOL_VERSION}, {', '.join(SCHEMES)}",
         )
 
 
 def receive_nodes(
     nodes: dict[bytes, NodeView], status: Status, charter: Charter, request_id: bytes, wall_ms: int
 ) -> None:
-    """Take what a status says of each node: a verdict only with that node's signature. BadMessage for any other."""
+    """Update `nodes` from a status. Raise BadMessage for a non-member, or a verdict that its node did not sign."""
     for node in status.nodes:
         if charter.participant(node.node) is None:
-            raise BadMessage("status-stranger", "a status about somebody who is no member")
+            raise BadMessage("status-stranger", "the status lists a node that is not a member of the wallet")
         shown = nodes.setdefault(node.node, NodeView(node.reach))
         shown.reach = node.reach
         shown.beat = None if node.beat is None else read_beat(node.beat, node.node, charter.cluster_id)
         if node.verdict is None or node.verdict == shown.signed:
-            continue  # nothing said, or what was checked before
+            continue  # no verdict, or one that was already verified
         message = read_verdict(node.verdict, charter, request_id, wall_ms)
         if message.header.sender != node.node:
-            raise BadMessage("status-verdict", "a verdict under another node's name")
+            raise BadMessage("status-verdict", "a verdict is attributed to the wrong node")
         assert isinstance(message.body, Verdict)
         shown.verdict, shown.signed = message.body, node.verdict
 
 
 @dataclass(slots=True)
 class DrillView:
-    """One drill as far as its client knows; `said` holds each node's own signed word on whether it takes part.
+    """A client's view of one drill. `said` holds the code from each node's signed reply.
 
-    `given_up_by` is with whom it ended though not every node was shown to sign, and after which turn.
+    `given_up_by` maps each coordinator whose drill ended incomplete to the failover count at that time.
     """
 
     wallet: Wallet
@@ -255,39 +261,39 @@ class DrillView:
     given_up_by: dict[bytes, int] = field(default_factory=dict)
 
     def word(self, node: bytes) -> str:
-        """How a node did: `signs`, or the code of what it said, or `silent`."""
+        """Return a node's result: `signs`, `silent`, or a failure code."""
         if self.wallet.charter.participant(node) in self.proven:
             return "signs"
-        said = self.said.get(node, "silent")
-        return "drill-failed" if said == "drill-ready" else said
+        code = self.said.get(node, "silent")
+        return "drill-failed" if code == "drill-ready" else code
 
     @property
     def whole(self) -> bool:
-        """Whether every node of the wallet has shown that it signs."""
+        """True if every node of the wallet has proved that it can sign."""
         return all(self.word(member.identity) == "signs" for member in self.wallet.charter.members)
 
     def reject(self, code: str) -> None:
-        """No coordinator takes it any more: what one of them has shown of it before still counts."""
+        """End the drill after all coordinators rejected it. Results that were already received still count."""
         if self.said:
             self.over = True
         else:
             self.rejected = code
 
     def receive(self, final: DrillFinal, cluster_id: bytes) -> None:
-        """How the coordinator says that it went; BadMessage for what proves nothing."""
+        """Verify and apply the coordinator's drill results. Raise BadMessage if they are invalid."""
         for answer in final.answers:
             self._answer(open_inner(answer, Kind.DRILL_NONCES), cluster_id)
-        found = proven(self.wallet, self.drill_id, final.rounds)
-        if found != frozenset().union(*(done.participants for done in final.rounds)):
-            raise BadMessage("drill-invalid", "a signature that is none of this drill")
-        self.proven |= found
+        signers = proven(self.wallet, self.drill_id, final.rounds)
+        if signers != frozenset().union(*(done.participants for done in final.rounds)):
+            raise BadMessage("drill-invalid", "a signature is not valid for this drill")
+        self.proven |= signers
 
     def _answer(self, message: Message, cluster_id: bytes) -> None:
         header, body = message.header, message.body
         assert isinstance(body, DrillNonces)
         about = (header.cluster_id, header.wallet_id, header.request_id)
         if about != (cluster_id, self.wallet.wallet_id, self.drill_id):
-            raise BadMessage("drill-answer", "an answer about another drill")
+            raise BadMessage("drill-answer", "a reply belongs to another drill")
         if self.wallet.charter.participant(header.sender) is None:
-            raise BadMessage("drill-answer", "an answer of somebody who is no member")
+            raise BadMessage("drill-answer", "a reply is from a node that is not a member of the wallet")
         self.said[header.sender] = body.code

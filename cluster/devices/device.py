@@ -1,7 +1,7 @@
-"""What the machines of clients and people share: one coordinator at a time, and whatever it does not answer again.
+"""The base of the client and approver state machines: message checks, retries and coordinator failover.
 
-A device dials all coordinators of its roster and trusts none. It hears letters, lets its own part make sense of them,
-asks again at intervals, and turns to the next coordinator when one is silent, stalls or says what cannot be.
+A device connects to all coordinators in its roster and trusts none. It passes verified messages to its
+subclass, retries at intervals, and fails over when the current coordinator is silent, stalls or provably lies.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
 
 REPEAT_MS = 2_000
-"""How long to wait for an answer before asking again."""
+"""How long to wait for a reply before retrying."""
 
 
 class Enrolled(TypedDict):
-    """Who a device is, and whom it dials: identity keys of coordinators, the first of which it speaks to."""
+    """A device's identity and cluster. `coordinators` lists identity keys, starting with the one to use first."""
 
     roster: Roster
     roster_digest: bytes
@@ -38,10 +38,10 @@ class Enrolled(TypedDict):
 
 
 class Device(ABC):
-    """A pure machine that dials in; what it asks for, and what it makes of the answers, is for the subclass to say."""
+    """A state machine without I/O that talks to coordinators. Subclasses define the requests and handle the replies."""
 
     FALSEHOODS: ClassVar[frozenset[str]] = frozenset()
-    """The codes of what no honest coordinator says: a device that hears one turns to another."""
+    """The BadMessage codes that no honest coordinator causes. Any of them triggers a failover."""
 
     def __init__(self, **enrolled: Unpack[Enrolled]) -> None:
         self.roster = enrolled["roster"]
@@ -57,21 +57,21 @@ class Device(ABC):
 
     @property
     def coordinator(self) -> bytes:
-        """The coordinator (identity key) to which it speaks now."""
+        """The identity key of the current coordinator."""
         return self._turning.current
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Say Hello, and ask what there is to ask."""
+        """Send `Hello` and any pending queries."""
         turn = self._turn(now, entropy)
         self._greet(turn)
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """A letter arrived; one that proves nothing changes nothing, and `trouble` says what was wrong with it."""
+        """Handle an incoming message. An invalid one is ignored, and the reason is stored in `trouble`."""
         turn = self._turn(now, entropy)
         try:
             if sender not in self._turning.all:
-                raise BadMessage("letter-stranger", "a device listens only to its coordinators")
+                raise BadMessage("letter-stranger", "the sender is not one of this device's coordinators")
             opened = open_message(message, signature, sender)
             if isinstance(opened.body, Hello):
                 self._clocks.receive(sender, opened.body.clock_ms, now)
@@ -85,40 +85,40 @@ class Device(ABC):
         return self._end(turn)
 
     def clocks_apart(self, now: Now) -> Apart:
-        """Whose clock is wrong, if any."""
+        """Compare this device's clock with the others' and return which of them, if any, are wrong."""
         return apart({self.roster.name_of(who): ms for who, ms in self.clocks_ahead_ms(now).items()})
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
-        """How far the clocks of others are ahead of this one."""
+        """Return how far each coordinator's clock is ahead of this one, by identity key."""
         return self._clocks.ahead_ms(now)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Ask again about whatever has not come, and say again what was not taken."""
+        """Retry unanswered queries and unacknowledged messages, and fail over if that is due."""
         return self._end(self._turn(now, entropy))
 
-    # For the subclass.
+    # Hooks for subclasses.
 
     @abstractmethod
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Let a record that is being written change what outlives a restart; nothing else changes it."""
+        """Apply a record as it is written. Only this method may change state that survives a restart."""
 
     @abstractmethod
     def _handle(self, message: Message, turn: Turn) -> None:
-        """Take a coordinator's letter into account; BadMessage when it proves nothing."""
+        """Handle a coordinator's message. Raise BadMessage if it is invalid."""
 
     @abstractmethod
     def _repeat(self, turn: Turn) -> Iterable[Outgoing]:
-        """Ask for what is missing; returns the very letters that are to go out again."""
+        """Query for missing data, and return the signed messages to resend unchanged."""
 
     @abstractmethod
     def _turned(self) -> None:
-        """Another coordinator is spoken to from here on: what this one has not heard must be said anew."""
+        """Prepare to resend whatever the new coordinator has not received. Called after a failover."""
 
     def _stalls(self) -> bool:
-        """Whether something is open for which another coordinator may do more."""
+        """Return True if work is pending that another coordinator might complete."""
         return False
 
-    # Shared.
+    # Shared helpers.
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         return Turn(now, entropy, Head(), self._message_signer, apply=self._apply)
@@ -133,7 +133,7 @@ class Device(ABC):
         self._turned()
 
     def _said(self, turn: Turn) -> Step:
-        """The step in which something new is said: nothing is repeated for a while."""
+        """Finish a step that sends a new message, and restart the retry timer."""
         self._said_at_ms = turn.now.monotonic_ms
         return turn.step(turn.now.monotonic_ms + REPEAT_MS)
 

@@ -1,26 +1,26 @@
-"""To which coordinator a device speaks, and when it turns to the next: none of them is trusted, and any will do."""
+"""Decides which coordinator a device uses and when to fail over. All are untrusted and interchangeable."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 SILENT_MS = 6_000
-"""A coordinator that is not heard for so long is left for the next one."""
+"""Fail over if the coordinator is silent for this long."""
 
 STALLED_MS = 30_000
-"""One with which nothing ends for so long is left too; whatever it has goes on."""
+"""Fail over if work is still pending after this long. The previous coordinator continues with its requests."""
 
 DOUBTED_MS = 2_000
-"""One that is doubted is left at once, but no sooner than this after the last turn: none is asked without a rest."""
+"""The minimum time between failovers caused by a suspect reply, which prevents a busy loop."""
 
 
 class Turning:
-    """The coordinators of a roster, one at a time, round and round; how often it turned is in `turned`."""
+    """Round-robin failover among a roster's coordinators. `turned` counts the failovers."""
 
     def __init__(self, coordinators: Sequence[bytes]) -> None:
-        """Begin with the first of these (identity keys)."""
+        """Start with the first of these identity keys."""
         self.all = tuple(coordinators)
-        self._place = 0
+        self._index = 0
         self._since_ms: int | None = None
         self._heard_at_ms = 0
         self._turned_ms: int | None = None
@@ -29,25 +29,25 @@ class Turning:
 
     @property
     def current(self) -> bytes:
-        """To whom the device speaks now."""
-        return self.all[self._place]
+        """The identity key of the current coordinator."""
+        return self.all[self._index]
 
     def turn_to(self, coordinator: bytes, now_ms: int) -> None:
-        """Speak to this one from here on."""
-        self._place = self.all.index(coordinator)
+        """Switch to this coordinator."""
+        self._index = self.all.index(coordinator)
         self._since_ms = self._heard_at_ms = now_ms
 
     def heard(self, sender: bytes, now_ms: int) -> None:
-        """A coordinator said something that makes sense."""
+        """Note that a coordinator sent a valid message."""
         if sender == self.current:
             self._heard_at_ms = now_ms
 
     def doubt(self, sender: bytes) -> None:
-        """A coordinator said something that is proven to be false, or of which another must be asked."""
+        """Schedule a failover if `sender` is the current coordinator, after a false or unconfirmed claim."""
         self._doubted = self._doubted or sender == self.current
 
     def turns(self, now_ms: int, *, stalls: bool) -> bool:
-        """Turn to the next one if it is time to; `stalls` says that something is open."""
+        """Fail over if that is due, and return True if so. Pass `stalls` as True while work is pending."""
         if self._since_ms is None:
             self._since_ms = self._heard_at_ms = now_ms
         is_silent = now_ms - self._heard_at_ms >= SILENT_MS
@@ -57,7 +57,7 @@ class Turning:
             return False
         self._turned_ms = now_ms
         self.turned += 1
-        self._place = (self._place + 1) % len(self.all)
+        self._index = (self._index + 1) % len(self.all)
         self._since_ms = self._heard_at_ms = now_ms
         self._doubted = False
         return True

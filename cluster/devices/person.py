@@ -1,9 +1,9 @@
-"""A person's own device: it looks at what is open, reads each request itself, and says yes or no under its own key.
+"""The approver's state machine: it lists open requests, verifies them, and signs approvals and rejections.
 
-A pure machine like the others, which dials the coordinators as a client does and believes of the answers only what
-it can check: a wallet with its recovery data and every member's acknowledgement, a request with its client's
-signature and its id computed anew from the PSBT, verdicts and receipts with their node's signature. It reads at one
-coordinator, and what it says it says to all. That is in `remember` of the same Step, so that a later word is newer.
+It does no I/O and trusts only what it can verify. A wallet needs its recovery data and every member's
+acknowledgement; a request needs its client's signature and an id that matches the PSBT; verdicts and receipts
+need their node's signature. It reads from one coordinator and sends replies to all. Each reply is stored in the
+step that sends it, so that a later reply always has a later timestamp.
 """
 
 from __future__ import annotations
@@ -55,24 +55,24 @@ from cluster.wallets.scheme import KeygenTrouble
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_FETCHED = 8
-"""How many letters are asked for at once: each may have half a megabyte."""
+"""The maximum number of messages to fetch at once. Each can be 512 kB."""
 
 MAX_INDEX = 100_000
-"""As far as the coordinator is believed about the addresses that are used; each of them is derived here."""
+"""The highest used address index accepted from a coordinator, since every address up to it must be derived."""
 
 
 class Person(Device):
-    """One person's device, over the records of its earlier runs: it looks at what one coordinator shows at a time."""
+    """An approver's device. It shows the open requests that one coordinator at a time reports."""
 
     def __init__(self, *, book: PersonBook, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
-        """Go on from what its records say (`PersonBook.of`)."""
+        """Resume from the state in `book` (see `PersonBook.of`)."""
         super().__init__(**enrolled)
         self.book = book
-        self.wallets = dict(book.wallets)  # as a coordinator shows them, with the addresses that are used
+        self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
         self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
         self.listed: tuple[OpenRequest, ...] | None = None
         self.has_listed = False
-        self._named: tuple[bytes, ...] = ()
+        self._listed_wallets: tuple[bytes, ...] = ()
         self.views: dict[bytes, RequestView] = {}
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
@@ -83,7 +83,7 @@ class Person(Device):
         self.freezes = FreezesSaid(self.roster, self._message_signer.public, self._turning)
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
-        """Ask anew what is open, and from here on read only these requests of it; None for all."""
+        """Refresh the list of open requests and fetch those with ids in `wanted`, or all if it is None."""
         self.wanted = None if wanted is None else set(wanted)
         self.listed = None
         self.unread.clear()
@@ -93,11 +93,11 @@ class Person(Device):
         return self._end(turn)
 
     def says(self, request_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
-        """Sign a yes or no to a request that was read here; ValueError when it can no longer be answered."""
+        """Sign an approval or rejection of a fetched request. Raise ValueError if it expired or our clock is ahead."""
         view = self.views[request_id]
         if self.clock_differs_ms > 0:
-            # No node would take it, and what was said once is never followed by anything older.
-            raise ValueError("this machine's clock is ahead of the coordinators': set it right")
+            # No node would accept the reply, and every later reply would have to carry an even later timestamp.
+            raise ValueError("this machine's clock is ahead of the coordinators'; correct it")
         turn = self._turn(now, entropy)
         spend_id, wallet_id = view.subject.spend_id, view.subject.wallet.wallet_id
         said_at_ms = max(now.wall_ms, self.book.said_ms.get(spend_id, 0) + 1)
@@ -115,47 +115,47 @@ class Person(Device):
         )
         view.says(signed, body, len(self._turning.all))
         if yes and spend_id not in self.book.approved:
-            # Whole, so that a spend of the same coins can be shown as one that replaces it.
+            # Store the whole request, so that a later spend of the same coins can be shown as its replacement.
             turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
         turn.store(PersonSaidRecord(now.wall_ms, signed, 0), wallet_id)
         self._said_at_ms = None
         return self._end(turn)
 
     def look_at_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
-        """Ask anew which changes of policies were announced, and read only these of them; None for all."""
+        """Refresh the list of announced policy changes and fetch those with ids in `wanted`, or all if it is None."""
         turn = self._turn(now, entropy)
         self.changes.look(wanted, turn)
         return self._end(turn)
 
     def says_of_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
-        """Agree to a change that was read here, or cancel it; ValueError when it is not theirs to say, or too late."""
+        """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
         self.changes.says(change_id, yes, turn)
         return self._end(turn)
 
     def freeze(self, wallet: Wallet, wanted_ms: int, now: Now, entropy: bytes) -> tuple[FreezeView, Step]:
-        """Freeze a wallet at every node, for so long; what comes of it is in the view."""
+        """Ask every node to freeze a wallet for `wanted_ms`. Their receipts arrive in the returned view."""
         turn = self._turn(now, entropy)
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
     @property
     def has_looked(self) -> bool:
-        """Whether everything that is listed, or is wanted of it, was read, or was found to be unreadable."""
+        """True once every wanted wallet and request in the list was fetched or found to be invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
 
     @property
     def clock_differs_ms(self) -> int:
-        """How far ahead of the coordinators this machine's clock is, by the nearest of theirs: one may lie."""
+        """How far this machine's clock is ahead of the closest coordinator clock. Any single coordinator may lie."""
         return min(self._ahead_ms.values(), key=abs, default=0)
 
     def speak_to(self, coordinator: bytes, now: Now, entropy: bytes) -> Step:
-        """Look at what this coordinator shows from here on; another may hide what is open."""
+        """Switch to this coordinator, since another may hide open requests."""
         self._turning.turn_to(coordinator, now.monotonic_ms)
         turn = self._turn(now, entropy)
         self._turn_away(turn)
         return self._end(turn)
 
-    # Inside.
+    # Internals.
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)
@@ -164,7 +164,7 @@ class Person(Device):
         self._asked_ms.clear()
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Ask for what is missing, and how those stand that something was said of; again goes what no node has."""
+        """Fetch missing data and poll the answered requests. Return the replies that no node has acknowledged."""
         self._fetch(turn)
         self.changes.ask(turn)
         self.freezes.ask(turn)
@@ -180,8 +180,10 @@ class Person(Device):
         return again
 
     def _fetch(self, turn: Turn) -> None:
-        """Ask for the list, or for what of it is missing; each again after a while, and only so many at once."""
-        wanted: list[tuple[str, bytes, bytes]] = [("wallet", one, NO_ID) for one in self._missing_wallets()]
+        """Request the list or its missing entries, at most MAX_FETCHED at once, retrying each after REPEAT_MS."""
+        wanted: list[tuple[str, bytes, bytes]] = [
+            ("wallet", missing_id, NO_ID) for missing_id in self._missing_wallets()
+        ]
         wanted += [("request", entry.wallet_id, entry.request_id) for entry in self._missing_requests()]
         if self.listed is None:
             wanted = [("open", NO_ID, NO_ID)]
@@ -192,7 +194,11 @@ class Person(Device):
                 self._query(want, turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
 
     def _missing_wallets(self) -> list[bytes]:
-        return [one for one in self._named if one not in self.wallets and one not in self.unread]
+        return [
+            wallet_id
+            for wallet_id in self._listed_wallets
+            if wallet_id not in self.wallets and wallet_id not in self.unread
+        ]
 
     def _missing_requests(self) -> list[OpenRequest]:
         return [
@@ -218,13 +224,13 @@ class Person(Device):
             case PolicyRelay() as relay:
                 self.changes.receive(relay, turn.now.wall_ms)
             case _ if sender != self.coordinator:
-                pass  # what there is to be read is the word of the one that is looked at
+                pass  # lists and requests are read only from the current coordinator
             case OpenList() as found:
-                self.listed, self._named, self.has_listed = found.requests, found.wallets, True
+                self.listed, self._listed_wallets, self.has_listed = found.requests, found.wallets, True
             case WalletShown() as shown:
-                self._wallet(message.header.wallet_id, shown, turn)
+                self._receive_wallet(message.header.wallet_id, shown, turn)
             case Propose(request=request):
-                self._request(request_id, request)
+                self._receive_request(request_id, request)
             case ChangeList() as found:
                 self.changes.receive_list(found)
             case Status(state=Told.REJECTED, codes=codes) if self.changes.asked_for(request_id):
@@ -233,21 +239,23 @@ class Person(Device):
                 if status.state == Told.REJECTED and request_id in {e.request_id for e in self.listed or ()}:
                     self.unread[request_id] = next(iter(status.codes), "rejected")
             case Busy():
-                self.trouble = "the coordinator is busy; what was asked is repeated"
+                self.trouble = "the coordinator is busy; retrying"
             case _:
-                raise BadMessage("letter-kind", f"a person has no use for a {message.header.kind.name}")
+                raise BadMessage(
+                    "letter-kind", f"unexpected {message.header.kind.name} message at an approver"
+                )
         self._fetch(turn)
         self.changes.ask(turn)
 
-    def _wallet(self, wallet_id: bytes, shown: WalletShown, turn: Turn) -> None:
-        """A wallet counts with every member's acknowledgement; what was kept of it once is never replaced."""
+    def _receive_wallet(self, wallet_id: bytes, shown: WalletShown, turn: Turn) -> None:
+        """Store a wallet that every member has acknowledged. A stored wallet is never replaced."""
         known = self.wallets.get(wallet_id)
         if known is None:
             try:
                 charter = decode(shown.charter, Charter)
                 check_charter(charter, self.roster)
-                if not self.wallets.keys() >= self._coming(charter):
-                    return  # asked for again once those are here that its leaves name
+                if not self.wallets.keys() >= self._awaited_wallets(charter):
+                    return  # fetched again once the wallets that its leaves refer to have arrived
                 wallet = read_wallet(charter, shown.recovery_data, known_keys(self.wallets))
             except (ValueError, RosterError, KeygenTrouble):
                 raise self._unreadable(wallet_id, "wallet-invalid") from None
@@ -258,32 +266,36 @@ class Person(Device):
             turn.store(WalletComplete(at_ms, shown.acks), wallet_id)
             known = self.book.wallets[wallet_id]
         elif encode(known.charter) != shown.charter:
-            raise BadMessage("wallet-changed", "another charter under the id of a wallet that is known here")
+            raise BadMessage("wallet-changed", "the charter differs from the stored one with this wallet id")
         used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
         self.wallets[wallet_id] = known.having_used(*used)
 
-    def _coming(self, charter: Charter) -> set[bytes]:
-        """Those of the wallets that its leaves name which may still be shown."""
-        return {one for one in charter.named_wallets if one in self._named and one not in self.unread}
+    def _awaited_wallets(self, charter: Charter) -> set[bytes]:
+        """Return the ids of the wallets that the charter's leaves refer to and that the coordinator may still send."""
+        return {
+            wallet_id
+            for wallet_id in charter.named_wallets
+            if wallet_id in self._listed_wallets and wallet_id not in self.unread
+        }
 
-    def _unreadable(self, what: bytes, code: str) -> BadMessage:
-        self.unread[what] = code
-        return BadMessage(code, "it proves nothing, and is left out")
+    def _unreadable(self, item_id: bytes, code: str) -> BadMessage:
+        self.unread[item_id] = code
+        return BadMessage(code, "it failed verification and was skipped")
 
-    def _request(self, request_id: bytes, request: SignedMessage) -> None:
-        """A client's own letter, read as a node reads it."""
+    def _receive_request(self, request_id: bytes, request: SignedMessage) -> None:
+        """Verify and parse a client's signed request, with the same checks as a node."""
         inner = open_inner(request, Kind.REQUEST)
         header = inner.header
         if header.request_id != request_id:
-            raise BadMessage("request-id", "it is not the request that was asked for")
-        # A node may ask for a rescue; that it is one, each node looks into itself.
+            raise BadMessage("request-id", "the reply contains a different request than the one asked for")
+        # A node may request a rescue. Each signer verifies for itself that the spend is one.
         asks = self.roster.role_of(header.sender) in {"client", "node"}
         if not asks or header.cluster_id != self.roster.cluster_id:
             raise self._unreadable(request_id, "request-stranger")
         wallet = self.wallets.get(header.wallet_id)
         if wallet is None:
-            if header.wallet_id in self._named and header.wallet_id not in self.unread:
-                return  # asked for again once the wallet is here
+            if header.wallet_id in self._listed_wallets and header.wallet_id not in self.unread:
+                return  # fetched again once the wallet has arrived
             raise self._unreadable(request_id, "request-wallet")
         try:
             subject = understand(wallet, inner)

@@ -1,4 +1,4 @@
-"""What a person's device remembers: the wallets that were shown to it, and what its person said."""
+"""An approver's persistent state: the wallets that it has verified and the replies that it has signed."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 @dataclass(slots=True)
 class PersonBook:
-    """Changes by records alone: as each is written, and again when a start reads them.
+    """An approver's state, changed only by records, whether newly written or replayed at start.
 
     Attributes:
-        wallets: by wallet id, as they were made; which addresses are used is not remembered.
-        said_ms: when the newest word about each spend was said, by spend id: the next one must be newer.
-        answers: yes or no to each change of a policy, by change id.
-        approved: the ids of the spends that were said yes to.
+        wallets: the wallets by id, without their used address indexes.
+        said_ms: the time of the latest reply to each spend, by spend id. The next reply must be later.
+        answers: consent (True) or cancellation (False) of each policy change, by change id.
+        approved: the ids of the approved spends.
     """
 
     wallets: dict[bytes, Wallet] = field(default_factory=dict)
@@ -33,7 +33,7 @@ class PersonBook:
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> PersonBook:
-        """Read a person's records in order; ValueError when one makes no sense."""
+        """Replay an approver's records in order. Raise ValueError if one is invalid."""
         book = cls()
         for height, record in enumerate(records):
             with sense_made_of(record, height):
@@ -41,7 +41,7 @@ class PersonBook:
         return book
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Take one record into account."""
+        """Update the state from one record."""
         match entry:
             case WalletRecord():
                 charter = decode(entry.charter, Charter)

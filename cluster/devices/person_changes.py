@@ -1,7 +1,8 @@
-"""A person's view of changes of policies: announced by nodes, read here from both texts, and agreed to or cancelled.
+"""An approver's view of the policy changes that nodes announce, and its consent to or cancellation of them.
 
-Nothing is believed but the signature of the node that changes and the own reading of its texts. The coordinator can
-hide an announcement, or hold a word back, and nothing else: a consent binds the change's id, and so its texts.
+The approver trusts only the announcing node's signature and its own comparison of the old and new policy texts.
+A coordinator can hide an announcement or withhold a reply but cannot forge one, because a consent commits to
+the change id and so to the texts.
 """
 
 from __future__ import annotations
@@ -41,12 +42,12 @@ from cluster.roster.roster import Roster
 _CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT})
 
 MAX_FETCHED = 4
-"""How many announcements are asked for at once: each may have half a megabyte."""
+"""The maximum number of announcements to fetch at once. Each can be 512 kB."""
 
 
 @dataclass(slots=True)
 class ChangeView:
-    """A change that a node announced, as it was read here; `kept` says that the node has this person's consent."""
+    """A verified policy change. `kept` is True once its node has acknowledged this approver's consent."""
 
     terms: Terms
     change: PolicyChange
@@ -59,27 +60,27 @@ class ChangeView:
 
     @property
     def state(self) -> str:
-        """In one word: how it ended, what this person said, or that it is pending."""
+        """The change's outcome if it has ended, otherwise this approver's reply or `pending`."""
         return self.ended or ChangeState.after(self.answered)
 
     @property
     def heard(self) -> bool:
-        """Whether its node has what was said last: it says so itself."""
+        """True if the node has confirmed this approver's latest reply, or the change has ended."""
         return bool(self.ended) or (self.answered is True and self.kept)
 
     def lines(self, name: str) -> tuple[str, ...]:
-        """What would change, in words; `name` is the node's in the roster."""
+        """Describe the change for the user. `name` is the node's roster name."""
         version, digest = self.change.version, self.terms.digest.hex()[:16]
         return (f"{name} wants a looser policy: version {version}, {digest}", *in_words(self.reading))
 
 
 class ChangesSeen:
-    """What one person sees, and says, of the changes of all nodes."""
+    """The policy changes of all nodes as one approver sees them, and that approver's replies."""
 
     def __init__(
         self, roster: Roster, me: bytes, turning: Turning, read: ReadTexts, answers: Mapping[bytes, bool]
     ) -> None:
-        """`answers` is what the person said to each, by change id, as the records have it."""
+        """Start with no changes fetched. `answers` holds the approver's stored replies, by change id."""
         self._roster = roster
         self._me = me
         self._turning = turning
@@ -87,7 +88,7 @@ class ChangesSeen:
         self._asked = False
         self._asked_ms: dict[bytes, int] = {}
         self._answers = answers
-        self._saying: dict[bytes, int] = {}
+        self._sent_ms: dict[bytes, int] = {}
         self.listed: tuple[OpenChange, ...] | None = None
         self.has_listed = False
         self.wanted: set[bytes] | None = None
@@ -97,35 +98,37 @@ class ChangesSeen:
         self.views: dict[bytes, ChangeView] = {}
         self.unread: dict[bytes, str] = {}
 
-    # What the person does.
+    # The approver's actions.
 
     def look(self, wanted: Iterable[bytes] | None, turn: Turn) -> None:
-        """Ask anew which changes were announced, and how they stand, and read only these of them; None for all."""
+        """Refresh the list of announced changes and fetch those with ids in `wanted`, or all if it is None."""
         self._asked, self.listed = True, None
         self.wanted = None if wanted is None else set(wanted)
         self.views.clear()
         self.unread.clear()
         self._asked_ms.clear()
-        self._saying.clear()
+        self._sent_ms.clear()
         self.ask(turn)
 
     def rights(self, view: ChangeView) -> list[str]:
-        """What this person may still say to it: `consent`, `cancel`, or nothing."""
+        """Return the replies that this approver may still give: any of `consent` and `cancel`."""
         if view.ended or view.answered is False:
             return []
-        yes = view.answered is None and may_send(view.reading.rule, self._roster, self._me, True)
-        return ["consent"] * yes + ["cancel"] * may_send(view.reading.rule, self._roster, self._me, False)
+        may_consent = view.answered is None and may_send(view.reading.rule, self._roster, self._me, True)
+        return ["consent"] * may_consent + ["cancel"] * may_send(
+            view.reading.rule, self._roster, self._me, False
+        )
 
     def says(self, change_id: bytes, yes: bool, turn: Turn) -> None:
-        """Agree to a change that was read here, or cancel it; ValueError when it is not theirs to say, or too late.
+        """Consent to or cancel a fetched change. Raise ValueError if that is not allowed or is too late.
 
-        The same may be said again, for a coordinator that did not carry it. A no is for good.
+        A reply may be repeated, in case a coordinator dropped it. A cancellation is final.
         """
         view = self.views[change_id]
         if view.ended or (yes and view.answered is False):
-            raise ValueError(f"the change is {view.state}: there is nothing left to answer")
+            raise ValueError(f"the change is {view.state} and can no longer be answered")
         if not may_send(view.reading.rule, self._roster, self._me, yes):
-            raise ValueError("the policy in force there gives you no say in this")
+            raise ValueError("that node's active policy does not allow you to give this reply")
         if view.answered != yes:
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
         view.answered = yes
@@ -135,34 +138,35 @@ class ChangesSeen:
 
     def _send(self, view: ChangeView, turn: Turn) -> None:
         assert view.answered is not None
-        self._saying[view.terms.id] = turn.now.monotonic_ms
+        self._sent_ms[view.terms.id] = turn.now.monotonic_ms
         for coordinator in self._turning.all:
             turn.send(
                 Kind.POLICY_CONSENT,
                 coordinator,
                 PolicyConsent(view.terms.node, view.terms.id, view.answered),
                 wallet_id=view.terms.wallet_id,
-                life_ms=PERSON_LIFE_MS,  # it binds one change; and a clock that is behind must not make it expire
+                # A long lifetime is safe, as it commits to one change, and keeps a slow clock from expiring it.
+                life_ms=PERSON_LIFE_MS,
             )
 
-    # What is still to come.
+    # Fetching and retries.
 
     @property
     def has_looked(self) -> bool:
-        """Whether every change that is listed, or is wanted of it, was read, or was found to be unreadable."""
+        """True once every wanted change in the list was fetched or found to be invalid."""
         return self.listed is not None and not self._missing()
 
     def ask(self, turn: Turn) -> None:
-        """Ask for the list, or for what of it is missing, and say again what no node has; each after a while."""
+        """Request the list or its missing entries, and resend unacknowledged replies, each at most every REPEAT_MS."""
         now_ms = turn.now.monotonic_ms
-        missing = [one.change_id for one in self._missing()]
+        missing = [entry.change_id for entry in self._missing()]
         wanted = [] if not self._asked else [b""] if self.listed is None else missing
         for change_id in wanted[:MAX_FETCHED]:
             asked_ms = self._asked_ms.get(change_id)
             if asked_ms is None or now_ms - asked_ms >= REPEAT_MS:
                 self._asked_ms[change_id] = now_ms
                 self._query(change_id, self._turning.current, turn)
-        for change_id, said_ms in self._saying.items():
+        for change_id, said_ms in self._sent_ms.items():
             view = self.views[change_id]
             if not view.heard and now_ms - said_ms >= REPEAT_MS:
                 self._send(view, turn)
@@ -185,61 +189,61 @@ class ChangesSeen:
             and (self.wanted is None or entry.change_id in self.wanted)
         ]
 
-    # What the coordinator brings.
+    # Messages from the coordinator.
 
-    def receive_list(self, found: ChangeList) -> None:
-        """Which changes the coordinator says there are; of each node only so many, as each costs time to read."""
+    def receive_list(self, listing: ChangeList) -> None:
+        """Store the coordinator's list of changes, limited to MAX_ANNOUNCED per node as each is costly to analyse."""
         of_node: dict[bytes, dict[bytes, OpenChange]] = {node.identity: {} for node in self._roster.nodes}
-        for one in found.changes:
-            theirs = of_node.get(one.node)
+        for entry in listing.changes:
+            theirs = of_node.get(entry.node)
             if theirs is not None and len(theirs) < MAX_ANNOUNCED:
-                theirs[one.change_id] = one
+                theirs[entry.change_id] = entry
         self.has_listed = True
-        self.listed = tuple(one for theirs in of_node.values() for one in theirs.values())
+        self.listed = tuple(entry for theirs in of_node.values() for entry in theirs.values())
 
     def asked_for(self, change_id: bytes) -> bool:
-        """Whether this is a change that was listed."""
+        """Return True if the coordinator listed this change."""
         return any(entry.change_id == change_id for entry in self.listed or ())
 
     def receive_unknown(self, change_id: bytes, code: str) -> None:
-        """The coordinator says that it has a change no more; what was read stays."""
+        """Note that the coordinator no longer has a change. One that was already fetched is kept."""
         if change_id not in self.views:
             self.unread[change_id] = code
 
     def receive(self, relay: PolicyRelay, now_ms: int) -> None:
-        """A letter of the node that changes, as it was signed; BadMessage for any other. `now_ms` is the wall clock."""
+        """Handle a node's relayed message about its policy change, or raise BadMessage. `now_ms` is wall-clock time."""
         message = open_carried(relay, _CARRIED, "that a person hears of policies")
         check_cluster(message, self._roster)
         match message.body:
             case PolicyChange():
                 self._receive_change(message, now_ms)
             case PolicyEnded() as ended:
-                self._ends.setdefault(self._place(message, ended.change_id), ended)
-                self._stand(ended.change_id)
+                self._ends.setdefault(self._change_key(message, ended.change_id), ended)
+                self._update_view(ended.change_id)
             case PolicyReceipt() as receipt:
-                place = self._place(message, receipt.change_id)
+                key = self._change_key(message, receipt.change_id)
                 if receipt.person != self._me:
-                    raise BadMessage("change-receipt", "a receipt for somebody else")
-                self._receipts.add(place)
-                self._stand(receipt.change_id)
+                    raise BadMessage("change-receipt", "the receipt is for another approver")
+                self._receipts.add(key)
+                self._update_view(receipt.change_id)
             case _:
-                raise AssertionError("the kinds are those above")
+                raise AssertionError("open_carried returned an unexpected message kind")
 
     def _receive_change(self, message: Message, now_ms: int) -> None:
-        """An announcement that was asked for; reading it costs time, so each is read once."""
+        """Verify a requested announcement. The analysis of its texts is costly, so it is cached."""
         terms = terms_of(message)
         assert isinstance(message.body, PolicyChange)
         if self._roster.node(terms.node) is None:
-            raise BadMessage("change-stranger", "only a node announces a change of its policy")
+            raise BadMessage("change-stranger", "the announcement is not from a node")
         known = self.views.get(terms.id)
         if known is not None:
             known.change, known.until_ms = message.body, max(known.until_ms, message.header.expires_at_ms)
             return
-        if (terms.id, terms.node) not in {(one.change_id, one.node) for one in self._missing()}:
-            raise BadMessage("change-id", "it is not the change that was asked for")
+        if (terms.id, terms.node) not in {(entry.change_id, entry.node) for entry in self._missing()}:
+            raise BadMessage("change-id", "the announcement is not one that was requested")
         try:
             if message.header.expires_at_ms < now_ms:
-                raise BadMessage("change-expired", "its node announces it no more; or compare the clocks")
+                raise BadMessage("change-expired", "the announcement has expired, or the clocks disagree")
             reading = self._readings.get(terms.id) or read_change(message.body, self._read)
         except BadMessage as bad:
             self.unread[terms.id] = bad.code
@@ -249,22 +253,24 @@ class ChangesSeen:
         self.views[terms.id] = ChangeView(
             terms, message.body, reading, message.header.expires_at_ms, answered
         )
-        self._stand(terms.id)
+        self._update_view(terms.id)
 
-    def _place(self, message: Message, change_id: bytes) -> tuple[bytes, bytes]:
-        """What a node's word on a listed change of its own is kept under; it may come before the announcement."""
-        place = (message.header.sender, change_id)
-        if place not in {(one.node, one.change_id) for one in self.listed or ()}:
-            raise BadMessage("change-node", "it is about no change of this node's that was asked for")
-        return place
+    def _change_key(self, message: Message, change_id: bytes) -> tuple[bytes, bytes]:
+        """Return the (node, change id) key for a message, which may precede the announcement. The change must
+        be listed.
+        """
+        key = (message.header.sender, change_id)
+        if key not in {(entry.node, entry.change_id) for entry in self.listed or ()}:
+            raise BadMessage("change-node", "the message is not about a listed change of its sender")
+        return key
 
-    def _stand(self, change_id: bytes) -> None:
-        """How a change stands, by all that its node said of it."""
+    def _update_view(self, change_id: bytes) -> None:
+        """Update a change's view from the receipt and outcome that its node has sent."""
         view = self.views.get(change_id)
         if view is None:
             return
-        place = (view.terms.node, change_id)
-        view.kept = place in self._receipts
-        ended = self._ends.get(place)
+        key = (view.terms.node, change_id)
+        view.kept = key in self._receipts
+        ended = self._ends.get(key)
         if ended is not None:
             view.ended, view.by = ended.code, ended.by

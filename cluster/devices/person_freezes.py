@@ -1,4 +1,4 @@
-"""A person's freezes: said to every node, again until each has answered, and the nodes' own signed receipts."""
+"""An approver's freeze requests, resent until every node has returned a signed receipt."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cluster.wallets.wallet import Wallet
 
 @dataclass(slots=True)
 class FreezeView:
-    """One freeze as far as its person knows."""
+    """An approver's view of one freeze and the nodes' receipts for it."""
 
     wallet: Wallet
     said: FreezeSaid
@@ -23,28 +23,28 @@ class FreezeView:
 
     @property
     def holding(self) -> tuple[bytes, ...]:
-        """The nodes (identity keys) where this person's freeze, this one or an earlier one, holds."""
+        """The identity keys of the nodes at which this approver has an active freeze, this one or an earlier one."""
         return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms)
 
     @property
     def liars(self) -> int:
-        """How many of the nodes that say so must lie before anything can be signed; 0 where the others suffice."""
+        """The number of frozen nodes that would have to be lying for a quorum to sign; 0 if the rest form a quorum."""
         charter = self.wallet.charter
         return max(0, charter.t - (charter.n - len(self.holding)))
 
     @property
     def stops_it(self) -> bool:
-        """Whether too few nodes are left to sign anything, as far as those that say so tell the truth."""
+        """True if too few unfrozen nodes remain to sign, assuming that the receipts are honest."""
         return self.liars > 0
 
     @property
     def answered(self) -> bool:
-        """Whether every node of the wallet has said what became of it."""
+        """True if every node of the wallet has sent a receipt."""
         return all(member.identity in self.receipts for member in self.wallet.charter.members)
 
 
 class FreezesSaid:
-    """What a person froze in this run."""
+    """The freezes that an approver has requested since the device started."""
 
     def __init__(self, roster: Roster, me: bytes, turning: Turning) -> None:
         self._roster = roster
@@ -53,32 +53,34 @@ class FreezesSaid:
         self.views: dict[bytes, FreezeView] = {}
 
     def freeze(self, wallet: Wallet, wanted_ms: int, turn: Turn) -> FreezeView:
-        """Freeze a wallet at every node."""
+        """Ask every node to freeze a wallet for `wanted_ms`, and return the view that collects their receipts."""
         view = FreezeView(wallet, FreezeSaid(turn.random(), wanted_ms))
         self.views[wallet.wallet_id] = view
-        self._tell(view, turn)
+        self._send(view, turn)
         return view
 
     def ask(self, turn: Turn) -> None:
-        """Say again what some node has not answered."""
+        """Resend each freeze that some node has not answered."""
         for view in self.views.values():
             if not view.answered:
-                self._tell(view, turn)
+                self._send(view, turn)
 
     def receive(self, relay: FreezeRelay) -> None:
-        """A node's receipt; BadMessage for anything that is none for a freeze of this person's."""
+        """Store a node's receipt. Raise BadMessage unless it answers one of this approver's freezes."""
         message = open_inner(relay.letter, Kind.FREEZE_RECEIPT)
         body, header = message.body, message.header
         view = self.views.get(header.wallet_id)
         assert isinstance(body, FreezeReceipt)
         if view is None or header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("freeze-receipt", "a receipt for a freeze that was not said here")
+            raise BadMessage("freeze-receipt", "the receipt is for a freeze that this device did not request")
         is_mine = (body.issuer, body.freeze_id) == (self._me, view.said.freeze_id)
         if not is_mine or view.wallet.charter.participant(header.sender) is None:
-            raise BadMessage("freeze-receipt", "a receipt that is not a member's for this freeze")
+            raise BadMessage(
+                "freeze-receipt", "the receipt is for another freeze, or is not from a member of the wallet"
+            )
         view.receipts[header.sender] = body
 
-    def _tell(self, view: FreezeView, turn: Turn) -> None:
+    def _send(self, view: FreezeView, turn: Turn) -> None:
         for coordinator in self._turning.all:
             turn.send(
                 Kind.FREEZE, coordinator, view.said, wallet_id=view.wallet.wallet_id, life_ms=FREEZE_LIFE_MS

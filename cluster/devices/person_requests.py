@@ -1,4 +1,4 @@
-"""One request as a person's device knows it: what was said of it, and which nodes have that, by their own receipts."""
+"""An approver's view of one request: its reply, and the nodes' signed receipts for that reply."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from cluster.requests.subject import Subject
 
 @dataclass(slots=True)
 class RequestView:
-    """One request, read from its client's own letter; `state` and reach are some coordinator's word.
+    """A request, parsed from its client's signed message. `state` and reachability are a coordinator's claims.
 
-    Of so many that are `told` of a word, `taken_by` have taken it, in `faults` is why others did not, and `ended_at`
-    are those at which the request has ended.
+    The approver's reply went to `told` coordinators. `taken_by` holds those that accepted it, `faults` the
+    others' rejection codes, and `ended_at` those that report that the request has ended.
     """
 
     subject: Subject
@@ -34,21 +34,21 @@ class RequestView:
 
     @property
     def expires_at_ms(self) -> int:
-        """Until when its client wants it."""
+        """The expiry time that the client set for the request."""
         return self.letter.header.expires_at_ms
 
     @property
     def fault(self) -> str:
-        """Why the word was not taken, as a code; "" where a coordinator took it."""
+        """The code with which the reply was rejected, or "" if none rejected it or any coordinator accepted it."""
         return "" if self.taken_by else next(iter(self.faults.values()), "")
 
     @property
     def over(self) -> bool:
-        """Whether every coordinator says that there is nothing left to say: it has ended, or the word is none."""
+        """True if every coordinator has either rejected the reply or reported that the request has ended."""
         return len(self.faults.keys() | self.ended_at) >= self.told
 
     def kept_by(self) -> tuple[bytes, ...]:
-        """The nodes whose receipt says that they have what was said last."""
+        """Return the nodes that have acknowledged the latest reply."""
         body = self.body
         return tuple(
             node
@@ -58,9 +58,10 @@ class RequestView:
 
     @property
     def heard_by_enough(self) -> bool:
-        """Whether a yes counts with some node, or too few nodes lack a no to sign.
+        """True if one node has the approval, or enough nodes have the rejection to block signing.
 
-        That it is signed already excuses only a yes: anyone who holds a no back would say so.
+        A report that the request is already signed settles only an approval, because a coordinator that
+        withholds a rejection would claim the same.
         """
         charter, is_approval = self.subject.wallet.charter, self.body is not None and self.body.yes
         enough = 1 if is_approval else charter.n - charter.t + 1
@@ -68,14 +69,16 @@ class RequestView:
         return len(self.kept_by()) >= enough or (is_approval and is_signed)
 
     def says(self, signed: SignedMessage, body: PersonSays, told: int) -> None:
-        """A new word goes to so many coordinators, of which none has taken it yet."""
+        """Note that a new reply is being sent to `told` coordinators, and clear their earlier responses."""
         self.said, self.body, self.told = signed, body, told
         self.taken_by.clear()
         self.faults.clear()
         self.ended_at.clear()
 
     def receive(self, status: Status, sender: bytes, wall_ms: int, me: bytes, cluster_id: bytes) -> None:
-        """How a coordinator says that it stands, and what nodes signed of it; `me` is the person (identity key)."""
+        """Apply a coordinator's status, verifying the verdicts and receipts in it. `me` is the approver's
+        identity key.
+        """
         if status.state == Told.REJECTED:
             if self.said is not None and sender not in self.taken_by:
                 self.faults[sender] = next(iter(status.codes), "rejected")
@@ -95,12 +98,14 @@ class RequestView:
                 self.receipts[node.node] = _receipt(node.heard, mine)
 
 
-def _receipt(signed: SignedMessage, mine: tuple[bytes, bytes, bytes, bytes, bytes]) -> PersonReceipt:
-    """A node's receipt for a word of this person's about this request; BadMessage for any other."""
+def _receipt(signed: SignedMessage, expected: tuple[bytes, bytes, bytes, bytes, bytes]) -> PersonReceipt:
+    """Verify and return a node's receipt for this approver's reply to this request, or raise BadMessage."""
     message = open_inner(signed, Kind.PERSON_RECEIPT)
     header, body = message.header, message.body
     assert isinstance(body, PersonReceipt)
-    about = (header.sender, header.cluster_id, header.request_id, body.spend_id, body.person)
-    if about != mine:
-        raise BadMessage("status-receipt", "a receipt that is not this node's for a word of mine")
+    actual = (header.sender, header.cluster_id, header.request_id, body.spend_id, body.person)
+    if actual != expected:
+        raise BadMessage(
+            "status-receipt", "the receipt is from another node, or for another request or approver"
+        )
     return body

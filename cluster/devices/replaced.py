@@ -1,4 +1,4 @@
-"""Which earlier spends a spend takes the place of, as far as a device's own records tell: they share a coin."""
+"""Finds the earlier spends in a device's records that a new spend would replace, because they share an input."""
 
 from __future__ import annotations
 
@@ -16,33 +16,33 @@ from taproot import PsbtFacts, Spend, inspect_psbt
 __all__ = ["approved_before", "signed_before"]
 
 
-def signed_before(asked: Iterable[Asked], about: Spend | PsbtFacts) -> tuple[Earlier, ...]:
-    """Of what a client asked for: the spends that were signed, but for this transaction itself."""
-    found = {}
-    for one in asked:
-        spend = one.subject.spend
-        if (one.signed is not None or one.parts) and _rivals(spend, about):
-            found[spend.txid] = Earlier.of(spend)
-    return tuple(found.values())
+def signed_before(asked: Iterable[Asked], new_spend: Spend | PsbtFacts) -> tuple[Earlier, ...]:
+    """Return the client's signed or partly signed spends that conflict with this transaction."""
+    conflicts = {}
+    for request in asked:
+        spend = request.subject.spend
+        if (request.signed is not None or request.parts) and _conflicts_with(spend, new_spend):
+            conflicts[spend.txid] = Earlier.of(spend)
+    return tuple(conflicts.values())
 
 
-def _rivals(one: Spend | PsbtFacts, other: Spend | PsbtFacts) -> bool:
-    """Whether these are two transactions that spend the same coin."""
+def _conflicts_with(spend: Spend | PsbtFacts, other: Spend | PsbtFacts) -> bool:
+    """Return True if two different transactions share an input."""
     coins = {str(coin.outpoint) for coin in other.inputs}
-    return one.txid_hex != other.txid_hex and any(str(coin.outpoint) in coins for coin in one.inputs)
+    return spend.txid_hex != other.txid_hex and any(str(coin.outpoint) in coins for coin in spend.inputs)
 
 
 def approved_before(
     records: Iterable[Record], wallets: Mapping[bytes, Wallet], spend: Spend
 ) -> tuple[Earlier, ...]:
-    """Of what a person said yes to: the other spends of these coins. Nobody has told them whether those were signed."""
+    """Return the conflicting spends that the approver approved earlier, whether or not they were signed."""
     txids = {coin.outpoint.txid for coin in spend.inputs}
-    found: dict[str, Earlier] = {}
+    conflicts: dict[str, Earlier] = {}
     for record in records:
         if record.kind != "request" or not any(txid in record.body for txid in txids):
             continue
         entry = read(record)
-        assert isinstance(entry, RequestRecord)  # its kind says so
+        assert isinstance(entry, RequestRecord)  # the record kind was checked above
         body, wallet = open_inner(entry.request, Kind.REQUEST).body, wallets[record.wallet_id]
         assert isinstance(body, Request)
         facts = inspect_psbt(
@@ -53,6 +53,6 @@ def approved_before(
             next_change=wallet.next_change,
         )
         fee_sats = facts.fee_sats or 0
-        if _rivals(facts, spend):
-            found[facts.txid_hex] = Earlier(facts.sent_sats + fee_sats, fee_sats, facts.txid_hex)
-    return tuple(found.values())
+        if _conflicts_with(facts, spend):
+            conflicts[facts.txid_hex] = Earlier(facts.sent_sats + fee_sats, fee_sats, facts.txid_hex)
+    return tuple(conflicts.values())

@@ -1,4 +1,4 @@
-"""A client collects the terms of a wallet's swaps from every node. None of them is believed here."""
+"""Collects the terms of a wallet's swaps from every node. The caller must verify them."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
 from cluster.wallets.wallet import Wallet
 
 MOST_SWAPS = 200 * PAGE
-"""The newest so many of each node: an evil one could go on for ever."""
+"""The most swaps to fetch from each node, newest first. A malicious node could otherwise send them endlessly."""
 
 
 class SwapSearch:
-    """`waiting` has the nodes that have not told all, with how many they have told."""
+    """A paged query for a wallet's swaps. `waiting` maps each unfinished node to the number of swaps it has sent."""
 
     def __init__(self, wallet: Wallet, question: bytes) -> None:
         self._wallet_id, self.question = wallet.wallet_id, question
@@ -23,24 +23,26 @@ class SwapSearch:
         self.told: dict[bytes, list[bytes]] = {node: [] for node in self.waiting}
 
     def ask(self, coordinators: Iterable[bytes], turn: Turn) -> None:
-        """Ask for what is missing."""
+        """Request the next page from each unfinished node, through each coordinator."""
         for coordinator in coordinators:
             for node in self.waiting:
                 self._ask(node, coordinator, turn)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """A node's answer, which a coordinator passed on; BadMessage for anything else."""
+        """Store a node's relayed page of swaps and request the next. Raise BadMessage if it was not asked for."""
         assert isinstance(message.body, SwapsRelay)
         inner = open_inner(message.body.letter, Kind.SWAPS_SAID)
-        header, node, said = inner.header, inner.header.sender, inner.body
-        assert isinstance(said, SwapsSaid)
+        header, node, page = inner.header, inner.header.sender, inner.body
+        assert isinstance(page, SwapsSaid)
         if node not in self.told or (header.wallet_id, header.request_id) != (self._wallet_id, self.question):
-            raise BadMessage("swaps-stranger", "an answer to another question, or of nobody who was asked")
-        if self.waiting.get(node) != said.skip:
+            raise BadMessage(
+                "swaps-stranger", "the reply is for another query, or from a node that was not asked"
+            )
+        if self.waiting.get(node) != page.skip:
             return
-        self.told[node] += said.terms
+        self.told[node] += page.terms
         self.waiting[node] += PAGE
-        if len(said.terms) < PAGE or self.waiting[node] >= MOST_SWAPS:
+        if len(page.terms) < PAGE or self.waiting[node] >= MOST_SWAPS:
             del self.waiting[node]
         else:
             self._ask(node, message.header.sender, turn)

@@ -1,8 +1,8 @@
-"""The coins of a wallet, as a source of the chain lists them, and the sweep that moves them all to one place.
+"""Parses a list of a wallet's UTXOs and builds a sweep of them to one address, without a chain backend.
 
-This program watches no chain. A list comes from Bitcoin Core (`scan_command` says how), whose JSON is read as it is,
-or coin by coin from a block explorer. A wrong list cannot steal: a signature commits to each amount
-and script, so a lie only makes a transaction that the network refuses; what a list leaves out stays behind.
+The list is Bitcoin Core's JSON output (see `scan_command`), or is typed coin by coin from a block explorer. A
+wrong list cannot lose funds: signatures commit to each amount and script, so a false entry only makes the
+transaction invalid, and omitted coins stay in the wallet.
 """
 
 from __future__ import annotations
@@ -29,29 +29,31 @@ from taproot import (
 from taproot.spend import MAX_MONEY_SATS, Network
 
 MAX_INDEX = 50_000
-"""How far beyond the addresses that are known to be used each branch is searched for a coin's.
+"""How many addresses past the last known used one are searched on each branch.
 
-After the loss of every disk nobody knows how many were handed out, and an owner's word moves that by 20,000 at once.
+After all disks are lost, the number of issued addresses is unknown, and an owner can raise it by 20,000 at a
+time.
 """
 
 MAX_COINS = 100_000
-"""More than this many coins are not one person's list."""
+"""The maximum number of UTXOs accepted in a list."""
 
 _COIN = re.compile(r"([0-9a-f]{64}):([0-9]{1,10})")
 
 
 MATURITY = 100
-"""So many blocks later, at the earliest, what a miner earned is spent."""
+"""The number of blocks after which a coinbase output can be spent."""
 
 MAX_RANGE = 999_999
-"""The furthest address that Bitcoin Core scans from the first one on."""
+"""The highest address index that Bitcoin Core scans in a range that starts at 0."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """One coin as a list has it: nothing of it is checked but its form.
+    """A UTXO from a list, checked only for syntax.
 
-    No block before `ripe_at` can spend it, which is 0 where the next one can.
+    `ripe_at` is the first height at which an immature coinbase output can be spent, or 0 if it is spendable
+    now.
     """
 
     outpoint: OutPoint
@@ -62,59 +64,62 @@ class Listed:
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """What `scantxoutset` found, up to the block of this height (None where it does not say)."""
+    """The UTXOs that `scantxoutset` found, and the height that it scanned to (None if not reported)."""
 
     coins: tuple[Listed, ...]
     height: int | None
 
 
 def scan_command(wallet: Wallet) -> str:
-    """What lists the wallet's coins with Bitcoin Core, as far as this program would look for them."""
+    """Return the `bitcoin-cli` command that lists the wallet's UTXOs over the address range that is searched here."""
     last = min(max(wallet.next_indexes) + MAX_INDEX, MAX_RANGE)
     both = [{"desc": wallet.public.descriptor(branch=branch), "range": last} for branch in (0, 1)]
     return f"bitcoin-cli scantxoutset start '{json.dumps(both, separators=(',', ':'))}'"
 
 
 def read_scan(data: bytes) -> Scan:
-    """The coins in the JSON that `scantxoutset` prints; UsageError says what is wrong with any other."""
-    fault = "a JSON object with `unspents`"
+    """Parse the JSON output of `scantxoutset`. Raise UsageError if it is malformed or incomplete."""
+    fault = "expected a JSON object with `unspents`"
     try:
-        found = json.loads(data, parse_float=Decimal)
-        unspents, height = found["unspents"], found.get("height")
+        result = json.loads(data, parse_float=Decimal)
+        unspents, height = result["unspents"], result.get("height")
         if not isinstance(unspents, list) or len(unspents) > MAX_COINS:
             raise ValueError
-        if found.get("success") is False:
-            raise UsageError("the scan was broken off, so coins may be missing: run `scantxoutset` again")
-        coins = []
-        for number, one in enumerate(unspents, 1):
-            fault = (
-                f"coin {number} needs `txid` and `scriptPubKey` in hex, a whole `vout`, a numeric `amount`"
+        if result.get("success") is False:
+            raise UsageError(
+                "the scan was aborted, so coins may be missing; run `scantxoutset` again", code="scan-aborted"
             )
-            coins.append(_unspent(one, height))
+        coins = []
+        for number, unspent in enumerate(unspents, 1):
+            fault = (
+                f"coin {number} needs `txid` and `scriptPubKey` in hex, an integer `vout`, a numeric `amount`"
+            )
+            coins.append(_unspent(unspent, height))
         return Scan(tuple(coins), height)
     except (ValueError, KeyError, TypeError, RecursionError) as wrong:
         if isinstance(wrong, json.JSONDecodeError):
             fault = f"line {wrong.lineno} is not JSON: {wrong.msg}" if data.strip() else "it is empty"
         raise UsageError(
-            f"the list of coins is not what Bitcoin Core's `scantxoutset` prints ({fault})"
+            f"the list of coins is not valid output of Bitcoin Core's `scantxoutset` ({fault})",
+            code="invalid-scan",
         ) from None
 
 
-def _unspent(one: dict[str, object], height: int | None) -> Listed:
-    txid, vout, script = one["txid"], one["vout"], one["scriptPubKey"]
+def _unspent(unspent: dict[str, object], height: int | None) -> Listed:
+    txid, vout, script = unspent["txid"], unspent["vout"], unspent["scriptPubKey"]
     if not isinstance(txid, str) or not isinstance(vout, int) or not isinstance(script, str):
         raise TypeError
     if isinstance(vout, bool) or not 0 <= vout < 2**32 or len(txid) != 64:
         raise ValueError
-    ripe_at, mined_at = 0, one.get("height")
-    if one.get("coinbase") is True and isinstance(mined_at, int) and height is not None:
+    ripe_at, mined_at = 0, unspent.get("height")
+    if unspent.get("coinbase") is True and isinstance(mined_at, int) and height is not None:
         ripe_at = mined_at + MATURITY if mined_at + MATURITY > height + 1 else 0
     coin = OutPoint(bytes.fromhex(txid)[::-1], vout)
-    return Listed(coin, bytes.fromhex(script), _sats(one["amount"]), ripe_at)
+    return Listed(coin, bytes.fromhex(script), _sats(unspent["amount"]), ripe_at)
 
 
 def _sats(amount: object) -> int:
-    """An amount in bitcoin, as Bitcoin Core writes it, in satoshis; never through a float."""
+    """Convert a BTC amount from Bitcoin Core to satoshis, without using floats."""
     if isinstance(amount, bool) or not isinstance(amount, int | Decimal):
         raise TypeError
     bitcoin = Decimal(amount)
@@ -127,7 +132,7 @@ def _sats(amount: object) -> int:
 
 
 def read_coin(text: str, network: Network) -> Listed:
-    """`TXID:INDEX,ADDRESS,AMOUNT`: one coin from a person's hand; UsageError."""
+    """Parse a UTXO typed as `TXID:INDEX,ADDRESS,AMOUNT`. Raise UsageError if it is malformed."""
     parts = text.split(",", 2)
     outpoint = _COIN.fullmatch(parts[0])
     try:
@@ -146,35 +151,41 @@ def read_coin(text: str, network: Network) -> Listed:
 
 
 def own_coins(wallet: Wallet, listed: Iterable[Listed]) -> tuple[tuple[Coin, ...], tuple[Listed, ...]]:
-    """Which of these are the wallet's, by deriving its scripts, and which are not; each outpoint once."""
-    wanted = {one.outpoint: one for one in listed}
-    scripts = {one.script for one in wanted.values()}
+    """Split listed UTXOs into the wallet's own, found by deriving its scripts, and the rest. Duplicates are dropped."""
+    wanted = {utxo.outpoint: utxo for utxo in listed}
+    scripts = {utxo.script for utxo in wanted.values()}
     paths = wallet.public.locate(scripts, max(wallet.next_indexes) + MAX_INDEX)
     coins = tuple(
-        Coin(one.outpoint, one.amount_sats, paths[one.script])
-        for one in sorted(wanted.values(), key=lambda one: (-one.amount_sats, one.outpoint.txid))
-        if one.script in paths
+        Coin(utxo.outpoint, utxo.amount_sats, paths[utxo.script])
+        for utxo in sorted(wanted.values(), key=lambda utxo: (-utxo.amount_sats, utxo.outpoint.txid))
+        if utxo.script in paths
     )
-    return coins, tuple(one for one in wanted.values() if one.script not in paths)
+    return coins, tuple(utxo for utxo in wanted.values() if utxo.script not in paths)
 
 
 def cost_sats(wallet: Wallet, rate: int) -> int:
-    """What it costs to move one more coin, at a fee rate in sat per 1,000 vB."""
+    """Return the fee for one more input, at a fee rate in sat per 1,000 vB."""
     return -(-most_input_weight(wallet.public) * rate // 4_000)
 
 
 def sweep(wallet: Wallet, coins: Sequence[Coin], script: bytes, rate: int) -> bytes:
-    """A PSBT that gives all of these coins to one script, at a fee rate in sat per 1,000 vB; UsageError."""
+    """Build a PSBT that sends all `coins` to `script`, at a fee rate in sat per 1,000 vB.
+
+    Raise UsageError if there are no coins, or if the fee would leave only dust.
+    """
     total_sats = sum(coin.amount_sats for coin in coins)
     if not coins:
-        raise UsageError("there is no coin of this wallet to move")
+        raise UsageError("this wallet has no coins to move", code="no-coins")
     draft = _psbt(wallet, coins, script, total_sats, 0)
     next_receive = 1 + max((c.path.index for c in coins if c.path.branch == 0), default=-1)
     next_change = 1 + max((c.path.index for c in coins if c.path.branch == 1), default=-1)
     spend = read_spend(draft, wallet.public, next_receive=next_receive, next_change=next_change)
     fee_sats = -(-spend.most_vsize * rate // 1_000)
     if total_sats - fee_sats < DUST_SATS:
-        raise UsageError(f"the fee of {fee_sats} sat is more than the coins are worth ({total_sats} sat)")
+        raise UsageError(
+            f"the fee of {fee_sats} sat is more than the coins are worth ({total_sats} sat)",
+            code="fee-exceeds-value",
+        )
     return _psbt(wallet, coins, script, total_sats - fee_sats, fee_sats)
 
 

@@ -1,4 +1,4 @@
-"""A client takes wallets from their backups: any client of a cluster may ask for any of its wallets."""
+"""Imports wallets from backups into a client. Any client of a cluster may make requests for any of its wallets."""
 
 from __future__ import annotations
 
@@ -13,20 +13,22 @@ from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.wallet import Wallet
 
 Read = tuple[Backup, Wallet]
-"""A backup, and the wallet inside as `judged` gives it: with those who have acknowledged it."""
+"""A backup and its validated wallet, as returned by `judged`."""
 
 
 def taken(
     read: Iterable[Read], book: WalletBook, at_ms: int, used: Callable[[Wallet], tuple[int, int]]
 ) -> list[Record]:
-    """The records by which a client has the wallets of these backups, beside those of its book.
+    """Return the records that add these backups' wallets to a client's `book`.
 
-    From a wallet that not every member has acknowledged, as in a print of the ceremony, it spends and shows no address.
-    What is here is never replaced; acknowledgements that it lacks are added. BackupError where a wallet is another than
-    the one that is here under its id, or the backups do not fit together.
+    A wallet that not every member has acknowledged, as in a backup printed during key generation, can spend but
+    shows no addresses. An existing wallet is never replaced, but gains any acknowledgements that it lacks.
 
     Args:
-        used: the first unused address of each branch of a wallet, as far as that is known.
+        used: returns a wallet's first unused index on each branch, as far as it is known.
+
+    Raises:
+        BackupError: a different wallet with the same id exists, or the backups disagree.
     """
     records = []
     for backup, wallet in every_wallet(tuple(read)):
@@ -47,30 +49,38 @@ def taken(
 
 
 def lacks(book: WalletBook, backup: Backup, wallet: Wallet) -> bool:
-    """Whether a backup says more of a wallet than the book; BackupError where that has another under its id."""
-    same_id = [one for one in book.proposed.values() if one.charter.wallet_id == wallet.wallet_id]
-    if any(one.exact != backup.charter and not one.failed for one in same_id):
-        raise BackupError(f"another wallet than {wallet.charter.name} is here under its id")
+    """Return True if a backup adds a wallet or acknowledgements. Raise BackupError if it conflicts with `book`."""
+    same_id = [
+        proposed for proposed in book.proposed.values() if proposed.charter.wallet_id == wallet.wallet_id
+    ]
+    if any(proposed.exact != backup.charter and not proposed.failed for proposed in same_id):
+        raise BackupError(
+            f"the backup of {wallet.charter.name} conflicts with a stored wallet that has the same id"
+        )
     known = book.by_id.get(wallet.wallet_id)
     if known is not None and known.recovery_data != backup.recovery_data:
         raise BackupError(
-            f"the keys of wallet {wallet.charter.name} are others than those that are kept here"
+            f"the backup of wallet {wallet.charter.name} has different keys than the stored wallet"
         )
     return known is None or len(known.acked) < len(wallet.acked)
 
 
 def unmistakable(book: WalletBook, new: Sequence[Read]) -> list[Read]:
-    """Those that no other wallet, here or among them, could be taken for: a wallet's maker chooses name and id."""
+    """Return the new wallets whose name and id are unique among stored and new ones. A creator can pick any of
+    either.
+    """
     ids = {wallet.wallet_id for _, wallet in new}
-    here = [
-        one.charter for one in book.proposed.values() if not one.failed and one.charter.wallet_id not in ids
+    stored = [
+        item.charter
+        for item in book.proposed.values()
+        if not item.failed and item.charter.wallet_id not in ids
     ]
-    charters = [*here, *(wallet.charter for _, wallet in new)]
-    count = Counter[str | bytes]([one.name for one in charters] + [one.wallet_id for one in charters])
-    return [one for one in new if count[one[1].charter.name] == count[one[1].wallet_id] == 1]
+    charters = [*stored, *(wallet.charter for _, wallet in new)]
+    count = Counter[str | bytes]([item.name for item in charters] + [item.wallet_id for item in charters])
+    return [item for item in new if count[item[1].charter.name] == count[item[1].wallet_id] == 1]
 
 
 def called(name: str, book: WalletBook, new: Sequence[Read]) -> list[Read]:
-    """The wallet of this name, or of this full name where others could be taken for it; nothing where there is none."""
-    clear = [one for one in unmistakable(book, new) if one[1].charter.name == name]
-    return clear or [one for one in new if full_name(one[1].charter) == name]
+    """Return the new wallet with this name or, where names are ambiguous, this full name. The list may be empty."""
+    unique = [candidate for candidate in unmistakable(book, new) if candidate[1].charter.name == name]
+    return unique or [candidate for candidate in new if full_name(candidate[1].charter) == name]

@@ -1,4 +1,4 @@
-"""What nodes would say of a payment that nobody asked for yet, as far as the client knows."""
+"""A client's view of a trial, in which nodes report how they would judge a payment that is not yet requested."""
 
 from __future__ import annotations
 
@@ -11,26 +11,28 @@ from cluster.requests.subject import Subject
 
 @dataclass(slots=True)
 class Trial:
-    """One trial, and each node's own word on it, by identity key."""
+    """A trial and each node's signed reply to it, by identity key."""
 
     subject: Subject
     said: dict[bytes, TrialSaid] = field(default_factory=dict)
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
-        """Who has a part in the payment's way."""
+        """The identity keys of the nodes on the payment's spending route."""
         members = self.subject.wallet.charter.members
         return tuple(members[i].identity for i in sorted(self.subject.route.nodes))
 
     def receive(self, relay: TrialRelay, cluster_id: bytes) -> None:
-        """A node's word, which the coordinator passed on; BadMessage for anything else."""
+        """Store a node's relayed reply. Raise BadMessage unless it answers this trial."""
         inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
-        header, said = inner.header, inner.body
-        assert isinstance(said, TrialSaid)
-        if header.sender not in self.nodes or (header.cluster_id, header.request_id, said.client) != (
+        header, reply = inner.header, inner.body
+        assert isinstance(reply, TrialSaid)
+        if header.sender not in self.nodes or (header.cluster_id, header.request_id, reply.client) != (
             cluster_id,
             self.subject.request_id,
             self.subject.client,
         ):
-            raise BadMessage("trial-stranger", "a word about another trial, or of nobody who was asked")
-        self.said[header.sender] = said
+            raise BadMessage(
+                "trial-stranger", "the reply is for another trial, or from a node that was not asked"
+            )
+        self.said[header.sender] = reply

@@ -1,4 +1,4 @@
-"""The wallets of a client, from its own records. What it asked for is read when it matters (`asked.py`)."""
+"""A client's wallets, rebuilt from its record log. Its signing requests are read on demand, in `asked.py`."""
 
 from __future__ import annotations
 
@@ -31,22 +31,22 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 __all__ = ["Proposed", "WalletBook", "full_name"]
 
 NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
-"""Stands where this client did not propose a wallet, and took it from a backup."""
+"""The placeholder request of a wallet that this client imported from a backup instead of proposing it."""
 
 _NOT_OF_WALLETS = frozenset({"request", "cosigning", "closed"})
-"""Kinds of records that change no wallet; those with a PSBT are among them."""
+"""Record kinds that change no wallet and are skipped. They include all those that hold a PSBT."""
 
 
 def full_name(charter: Charter) -> str:
-    """What tells a wallet from another of its name: with the beginning of its charter's digest."""
+    """Return `NAME@DIGEST`, which distinguishes wallets with the same name by a prefix of the charter's digest."""
     return f"{charter.name}@{digest(encode(charter)).hex()[:16]}"
 
 
 @dataclass(slots=True)
 class Proposed:
-    """One wallet that this client proposed: its letter, and how it ended, if it has; `failed` is a code.
+    """A wallet that this client proposed or imported, and its outcome so far.
 
-    `made_ms` is 0 where nobody here knows when that was.
+    `failed` is the failure code, if any. `made_ms` is the creation time, or 0 if unknown.
     """
 
     charter: Charter
@@ -62,19 +62,19 @@ class Proposed:
 
     @property
     def stage(self) -> str:
-        """How far a finished wallet is, in a node's words: `complete`, or `copied` while some member lacks a copy."""
+        """A finished wallet's stage as a node names it: `complete`, or `copied` while some member lacks a backup."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
 
 
 @dataclass(slots=True)
 class WalletBook:
-    """All of them, by the charter's digest; records alone change it, as they are written and at a start."""
+    """A client's wallets by charter digest, changed only by records, whether newly written or replayed at start."""
 
     proposed: dict[bytes, Proposed] = field(default_factory=dict)
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> WalletBook:
-        """Read a client's records; ValueError when one makes no sense."""
+        """Replay a client's records. Raise ValueError if one is invalid."""
         book = cls()
         for height, record in enumerate(records):
             if record.kind not in _NOT_OF_WALLETS:
@@ -84,12 +84,16 @@ class WalletBook:
 
     @property
     def wallets(self) -> dict[str, Proposed]:
-        """The finished wallets by name; the first of a name keeps it, and any other is called `NAME@CHARTER`."""
-        found: dict[str, Proposed] = {}
-        for one in self.proposed.values():
-            if one.wallet is not None:
-                found[full_name(one.charter) if one.charter.name in found else one.charter.name] = one
-        return found
+        """The finished wallets by name. If names collide, the first keeps its name and the others use their
+        `full_name`.
+        """
+        by_name: dict[str, Proposed] = {}
+        for proposed in self.proposed.values():
+            if proposed.wallet is not None:
+                by_name[
+                    full_name(proposed.charter) if proposed.charter.name in by_name else proposed.charter.name
+                ] = proposed
+        return by_name
 
     @property
     def by_id(self) -> dict[bytes, Wallet]:
@@ -98,29 +102,29 @@ class WalletBook:
 
     @property
     def known(self) -> Known:
-        """The keys that leaves of further wallets may name."""
+        """The keys of the FROST wallets that a new wallet's recovery leaves may refer to."""
         return known_keys(self.by_id)
 
     @property
     def thresholds(self) -> dict[bytes, int]:
-        """How many must sign in each finished wallet, by wallet id."""
+        """The threshold of each finished wallet, by wallet id."""
         return {wallet_id: wallet.charter.t for wallet_id, wallet in self.by_id.items()}
 
     @property
     def spent_indexes(self) -> set[int]:
-        """The nodes' host keys that a proposal of ours may have used up.
+        """The host key indexes that this client's proposals may have used up.
 
-        A key generation that failed half-way may have been signed by some members, and a host key signs only one.
+        A host key signs only one key generation, and some members may have signed one that later failed.
         """
         unused = {"keygen-declined", "keygen-busy", "keygen-rejected"}
         return {p.charter.index for p in self.proposed.values() if p.failed not in unused}
 
     def of_wallet(self, wallet_id: bytes) -> Proposed:
-        """The wallet of this id; LookupError when there is none."""
+        """Return the wallet with this id. Raise LookupError if there is none."""
         return [p for p in self.proposed.values() if p.charter.wallet_id == wallet_id][-1]
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Take one record into account."""
+        """Update the wallets from one record."""
         match entry:
             case CharterRecord(charter=exact, request=request):
                 expires = open_inner(request, Kind.KEYGEN_REQUEST).header.expires_at_ms
@@ -130,7 +134,8 @@ class WalletBook:
                 self.proposed[subject].failed = code
             case WalletRecord(charter=exact, recovery_data=recovery_data):
                 proposed = self.proposed[digest(exact)]
-                # Two commands that waited for it have both written it down; what was used since must not be forgotten.
+                # Two commands that waited for the wallet may both have stored it. Keep the address use recorded
+                # since the first.
                 if proposed.wallet is None:
                     proposed.wallet = read_wallet(proposed.charter, recovery_data, self.known)
                     self._put_last(proposed)
@@ -144,12 +149,12 @@ class WalletBook:
                 self.of_wallet(wallet_id).made_ms = made_ms
             case CopyConfirmed(ack=ack):
                 proposed = self.of_wallet(wallet_id)
-                assert proposed.wallet is not None  # the record before says it
+                assert proposed.wallet is not None  # an earlier record stored the wallet
                 for participant in proposed.wallet.acknowledging([ack]):
                     proposed.wallet = proposed.wallet.with_acks(participant)
             case WalletComplete(acks=acks):
                 proposed = self.of_wallet(wallet_id)
-                assert proposed.wallet is not None  # the record before says it
+                assert proposed.wallet is not None  # an earlier record stored the wallet
                 proposed.wallet, proposed.acks = proposed.wallet.with_acks(), acks
             case AddressRecord(index=index):
                 proposed = self.of_wallet(wallet_id)
@@ -162,11 +167,11 @@ class WalletBook:
                 pass
 
     def _put_last(self, finished: Proposed) -> None:
-        """After all that were finished before it, which keep their names."""
+        """Move a newly finished wallet to the end, so that earlier wallets keep their names."""
         self.proposed.pop(digest(finished.exact), None)
         self.proposed[digest(finished.exact)] = finished
 
     def _used(self, wallet_id: bytes, next_receive: int, next_change: int) -> None:
         proposed = self.of_wallet(wallet_id)
-        assert proposed.wallet is not None  # it was asked of it
+        assert proposed.wallet is not None  # only a finished wallet has used addresses
         proposed.wallet = proposed.wallet.having_used(next_receive, next_change)

@@ -1,7 +1,8 @@
-"""A client looks for the wallets of its cluster at every coordinator, and believes what their members signed.
+"""Discovers a cluster's wallets through its coordinators, trusting only what the wallets' members signed.
 
-A backup that a coordinator shows is read as one from a file. How many addresses are used, the nodes say in letters of
-their own that are not old: a coordinator could have the client hand out used ones, or some that nobody looks at.
+A backup from a coordinator is validated like one from a file. Used address indexes come from recent signed
+messages of the nodes; otherwise a coordinator could make the client issue used addresses, or ones that nobody
+watches.
 """
 
 from __future__ import annotations
@@ -30,14 +31,14 @@ from cluster.wallets.used import vouched_indexes
 from cluster.wallets.wallet import Wallet
 
 MAX_FETCHED = 8
-"""So many wallets are asked for at once, of each coordinator."""
+"""The maximum number of wallets to fetch at once from each coordinator."""
 
 Shown = tuple[Charter, WalletShown]
 
 
 @dataclass(slots=True)
 class WalletSearch:
-    """What coordinators (identity keys) answer to one question; those `behind` are of release 1, and do not know it."""
+    """The coordinators' replies to one wallet query. `behind` holds those on release 1, which lacks the query."""
 
     roster: Roster
     question: bytes
@@ -49,29 +50,31 @@ class WalletSearch:
 
     @property
     def answered(self) -> bool:
-        """Whether any coordinator has said which wallets there are, or that it does not know the question."""
+        """True if any coordinator has listed its wallets or rejected the query."""
         return bool(self.behind or self._listed)
 
     @property
     def is_whole(self) -> bool:
-        """Whether every coordinator has answered, and has shown what it listed."""
+        """True if every coordinator has replied and has sent all the wallets that it listed."""
         have = self.behind | self._listed.keys()
-        return have == set(self.coordinators) and not any(self._missing(one) for one in self._listed)
+        return have == set(self.coordinators) and not any(
+            self._missing(coordinator) for coordinator in self._listed
+        )
 
     @property
     def listed(self) -> frozenset[bytes]:
-        """The ids of the wallets that there are, as coordinators say."""
+        """The ids of all the wallets that any coordinator listed."""
         return frozenset().union(*self._listed.values())
 
     def ask(self, turn: Turn) -> None:
-        """Ask every coordinator that knows the question which wallets there are, and for what it has not shown."""
+        """Request the wallet list, and any wallets still missing, from each coordinator that supports the query."""
         for coordinator in self.coordinators:
             if coordinator not in self.behind:
                 turn.send(Kind.STATUS_QUERY, coordinator, StatusQuery("wallets"), request_id=self.question)
                 self._fetch(self._missing(coordinator)[:MAX_FETCHED], coordinator, turn)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """An answer; BadMessage when it proves nothing."""
+        """Handle a coordinator's reply. Raise BadMessage if it fails verification."""
         coordinator = message.header.sender
         match message.body:
             case OpenList(wallets=wallets) if coordinator not in self._listed:
@@ -89,54 +92,57 @@ class WalletSearch:
                 pass
 
     def found(self, known: Mapping[bytes, Wallet]) -> tuple[tuple[Backup, Wallet], ...]:
-        """The backups that were shown and enough members stand by, each once, with the wallets inside.
+        """Return each valid backup that enough members acknowledged, once, with its wallet.
 
-        What one coordinator shows does not stand in the way of what another does.
+        Each coordinator's replies are validated separately, so one cannot hide another's wallets.
 
         Args:
-            known: the wallets that are here, by id, of which a leaf may name one.
+            known: the stored wallets by id, which a recovery leaf may refer to.
         """
         best: dict[tuple[bytes, bytes], tuple[Backup, Wallet]] = {}
         for shown in self._shown.values():
-            for backup, wallet in self._judged([one for one in shown.values() if one is not None], known):
+            for backup, wallet in self._validated(
+                [entry for entry in shown.values() if entry is not None], known
+            ):
                 same = backup.charter, backup.recovery_data
                 if same not in best or len(wallet.acked) > len(best[same][1].acked):
                     best[same] = backup, wallet
         return tuple(best.values())
 
     def used(self, charter: Charter) -> tuple[int, int] | None:
-        """The first unused address of each branch, as enough of a wallet's members say; None while they have not."""
+        """Return a wallet's first unused index on each branch, or None until enough members have reported it."""
         return vouched_indexes(charter, self._used)
 
-    # Inside.
+    # Internals.
 
     def _fetch(self, wallets: Iterable[bytes], coordinator: bytes, turn: Turn) -> None:
-        for one in wallets:
+        for wallet_id in wallets:
             ask = StatusQuery("wallet")
-            turn.send(Kind.STATUS_QUERY, coordinator, ask, wallet_id=one, request_id=self.question)
+            turn.send(Kind.STATUS_QUERY, coordinator, ask, wallet_id=wallet_id, request_id=self.question)
 
     def _missing(self, coordinator: bytes) -> list[bytes]:
         shown = self._shown.get(coordinator, {})
-        return [one for one in self._listed.get(coordinator, ()) if one not in shown]
+        return [wallet_id for wallet_id in self._listed.get(coordinator, ()) if wallet_id not in shown]
 
     def _receive_used(self, node: NodeStatus, wall_ms: int) -> None:
         if node.heard is not None and self.roster.node(node.node) is not None:
             held = _held(node.heard, node.node, self.roster.cluster_id, wall_ms)
-            self._used[node.node] = {one.wallet_id: one for one in held.wallets}
+            self._used[node.node] = {wallet.wallet_id: wallet for wallet in held.wallets}
 
-    def _judged(self, shown: list[Shown], known: Mapping[bytes, Wallet]) -> list[tuple[Backup, Wallet]]:
-        exact, wallets, found = encode(self.roster), dict(known), []
-        for charter, one in in_order(shown, lambda one: one[0]):
+    def _validated(self, shown: list[Shown], known: Mapping[bytes, Wallet]) -> list[tuple[Backup, Wallet]]:
+        encoded_roster, wallets, valid = encode(self.roster), dict(known), []
+        for charter, entry in in_order(shown, lambda entry: entry[0]):
             others = others_of(charter, wallets)
-            backup = Backup(VERSION, exact, one.charter, one.recovery_data, one.acks, others)
+            backup = Backup(VERSION, encoded_roster, entry.charter, entry.recovery_data, entry.acks, others)
             try:
                 wallet = judged(backup)
             except BackupError:
                 continue
-            if len(wallet.acked) >= min(charter.t, charter.n):  # at least one of them is honest
+            # so at least one honest member acknowledged it
+            if len(wallet.acked) >= min(charter.t, charter.n):
                 wallets.setdefault(wallet.wallet_id, wallet)
-                found.append((backup, wallet))
-        return found
+                valid.append((backup, wallet))
+        return valid
 
 
 def _read(shown: WalletShown) -> Shown | None:
@@ -147,12 +153,12 @@ def _read(shown: WalletShown) -> Shown | None:
 
 
 def _held(signed: SignedMessage, node: bytes, cluster_id: bytes, wall_ms: int) -> HeldList:
-    """What a node says it holds, by now; BadMessage for any other letter."""
+    """Verify and return a node's signed list of its wallets. Raise BadMessage if it is stale or from another node."""
     message = open_inner(signed, Kind.HELD_LIST)
     header, body = message.header, message.body
     assert isinstance(body, HeldList)
     if (header.sender, header.cluster_id) != (node, cluster_id):
-        raise BadMessage("held-stranger", "it is another's list")
+        raise BadMessage("held-stranger", "the wallet list is from another node or cluster")
     if header.expires_at_ms < wall_ms - CLOCK_SKEW_MS:
-        raise BadMessage("held-old", "more addresses may be used by now")
+        raise BadMessage("held-old", "the wallet list has expired; more addresses may be used by now")
     return body

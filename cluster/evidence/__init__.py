@@ -1,1 +1,1 @@
-"""Letters that convict their sender, before anybody and offline."""
+"""Evidence of misbehaviour: signed messages that anyone can verify offline."""

@@ -1,4 +1,4 @@
-"""Evidence as a file (JSON): what is said, the wallet's public data, and the letters as they were signed."""
+"""The JSON file format for evidence: the accusation, the wallet's public data and the signed messages."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from cluster.wallets.backup import Backup
 __all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]
 
 FORMAT = "assent-evidence"
-"""What the file calls itself."""
+"""The value of the file's `format` field."""
 
 VERSION = 1
-"""The version of the file."""
+"""The file format version."""
 
 MAX_FILE_BYTES = 8 * 1024 * 1024
-"""A request and an order of the largest size, in hex, and a little more."""
+"""Size limit of a file: slightly more than the largest request and order, in hex."""
 
 
 class EvidenceError(ValueError):
-    """A file that is not evidence: what is wrong with it, in words."""
+    """An evidence file is malformed, too large or of an unsupported version."""
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True):
-    """The same as people see it; `about` only tells whom it is said to be about."""
+    """The JSON form of evidence. `about` names the accused for the reader, and is not verified."""
 
     format: str
     version: int
@@ -40,7 +40,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def write_evidence(evidence: Evidence, about: str) -> bytes:
-    """The evidence as a file; `about` is the name of whom it accuses."""
+    """Serialise evidence as JSON. `about` is the name of the accused."""
     file = _File(
         FORMAT,
         VERSION,
@@ -55,16 +55,16 @@ def write_evidence(evidence: Evidence, about: str) -> bytes:
 
 
 def read_evidence(data: bytes) -> Evidence:
-    """The evidence in a file, in form only; EvidenceError when it is none."""
+    """Parse an evidence file without verifying its claim. Raise EvidenceError if it is malformed."""
     if len(data) > MAX_FILE_BYTES:
-        raise EvidenceError(f"it is over {MAX_FILE_BYTES} bytes")
+        raise EvidenceError(f"the file is over {MAX_FILE_BYTES} bytes")
     try:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise EvidenceError(f"this is no evidence ({error})") from None
+        raise EvidenceError(f"this is not an evidence file ({error})") from None
     if (file.format, file.version) != (FORMAT, VERSION):
         raise EvidenceError(
-            f"its format is {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
+            f"unsupported evidence format {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
         )
     try:
         messages = tuple(
