@@ -1,1 +1,1 @@
-"""How a bundle crosses an air gap: as a file, a text, or QR codes; pure, and blind to what the bundle says."""
+"""Encodings that carry a bundle across an air gap: a file, text or QR codes. They do no I/O and ignore its content."""

@@ -1,4 +1,4 @@
-"""A bundle as text for pasting: Base64 with a CRC-32, between two lines that say what it is."""
+"""ASCII armour for pasting a bundle: Base64 with a CRC-32, between BEGIN and END lines."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from cluster.airgap.limits import Damaged
 
 __all__ = ["BEGIN", "END", "write", "read"]
 
-# Without the dashes, which word processors replace.
+# The patterns omit the dashes, which word processors replace.
 BEGIN = re.compile(r"BEGIN[\s>]+ASSENT[\s>]+BUNDLE")
 END = re.compile(r"END[\s>]+ASSENT[\s>]+BUNDLE")
 
 
 def write(data: bytes) -> str:
-    """The text, in lines of 64 characters."""
+    """Return `data` as an armoured block with lines of 64 characters."""
     body = base64.b64encode(data + zlib.crc32(data).to_bytes(4)).decode()
     lines = (body[at : at + 64] for at in range(0, len(body), 64))
     return "\n".join(("-----BEGIN ASSENT BUNDLE-----", *lines, "-----END ASSENT BUNDLE-----", ""))
 
 
 def read(text: str) -> tuple[bytes, ...]:
-    """The data of every such block in a text, however it was quoted, indented or wrapped."""
+    """Return the data of every armoured block in `text`, even if it was quoted, indented or rewrapped."""
     blocks = BEGIN.split(text)[1:]
     if not blocks and END.search(text):
         raise Damaged("the text")

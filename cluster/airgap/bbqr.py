@@ -1,4 +1,4 @@
-"""BBQr, as Coinkite specifies it: bytes as a numbered series of QR codes, each of which must be seen."""
+"""Coinkite's BBQr format: data as a numbered series of QR codes, all of which must be scanned."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _FRAME = re.compile(r"B\$[H2Z][A-Z][0-9A-Z]{5,4292}")
 
 
 def frames(data: bytes, version: int = 27) -> tuple[str, ...]:
-    """The fewest frames that hold the data in QR codes of this version; TooManyFrames beyond 1,295."""
+    """Split `data` into the fewest frames for this QR version. Raise TooManyFrames if it needs more than 1,295."""
     if not data:
-        raise ValueError("there is nothing to carry")
+        raise ValueError("cannot encode empty data")
     packed = zlib.compress(data, 9, wbits=-10)
     encoding, body = ("Z", packed) if len(packed) < len(data) else ("2", data)
     # Each frame must decode to whole bytes: five bytes are eight characters.
@@ -34,7 +34,7 @@ def frames(data: bytes, version: int = 27) -> tuple[str, ...]:
 
 
 class Reader:
-    """Gathers the frames of one series, in any order and however often."""
+    """Collects the frames of one BBQr series, in any order and with repeats."""
 
     def __init__(self) -> None:
         self.needed = 0
@@ -43,22 +43,22 @@ class Reader:
 
     @property
     def have(self) -> int:
-        """How many different frames were seen."""
+        """The number of distinct frames received."""
         return len(self._parts)
 
     def add(self, frame: str) -> None:
-        """Take one frame in capitals; one that is refused changes nothing."""
+        """Add one upper-case frame. A rejected frame leaves the reader unchanged."""
         count, at, part = _parsed(frame)
         if self._head not in {"", frame[:6]} or self._parts.get(at, part) != part:
             raise Mixed
         parts = {**self._parts, at: part}
         longest = max(map(len, parts.values()))
-        if any(len(one) != longest for place, one in parts.items() if place != count - 1):
+        if any(len(other) != longest for index, other in parts.items() if index != count - 1):
             raise Mixed
         self._head, self.needed, self._parts = frame[:6], count, parts
 
     def data(self) -> bytes:
-        """What the whole series holds."""
+        """Return the decoded data of the complete series."""
         body = b"".join(self._parts[at] for at in range(self.needed))
         return _inflated(body) if self._head[2] == "Z" else body
 

@@ -1,4 +1,4 @@
-"""Minimal Bytewords (Blockchain Commons, BCR-2020-012): each byte is the first and last letter of its word."""
+"""Minimal Bytewords (Blockchain Commons, BCR-2020-012): each byte is the first and last character of its word."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ _BYTES = {pair: byte for byte, pair in enumerate(_PAIRS)}
 
 
 def write(data: bytes) -> str:
-    """The data and its CRC-32, in capitals."""
+    """Encode `data` and its CRC-32 as upper-case minimal Bytewords."""
     return "".join(_PAIRS[byte] for byte in data + zlib.crc32(data).to_bytes(4))
 
 
 def read(text: str) -> bytes:
-    """The data of such a text in capitals."""
+    """Decode upper-case minimal Bytewords. Raise Damaged if a word or the CRC-32 is wrong."""
     try:
         data = bytes(_BYTES[text[at : at + 2]] for at in range(0, len(text), 2))
     except KeyError:

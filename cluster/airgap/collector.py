@@ -1,4 +1,4 @@
-"""From whatever was brought to one bundle: the form is recognised, and frames may come in any order."""
+"""Reassembles a bundle from files, text or QR frames, detecting the encoding. Frames may arrive in any order."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ _FRAME = re.compile(r"\b(?:B\$[0-9A-Z]{6,}|UR:[A-Z0-9-]+/[A-Z0-9/-]*)", re.IGNOR
 _REST = re.compile(r"[A-Z0-9]+|[a-z]+")
 _INVISIBLE = re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]")
 _NARROWEST = 40
-"""No program wraps lines that are shorter."""
+"""A line shorter than this is assumed not to have been wrapped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How many frames are there, of how many; both are 0 before the first."""
+    """The numbers of frames received and needed. Both are 0 before the first frame."""
 
     have: int
     needed: int
 
     @property
     def is_complete(self) -> bool:
-        """Whether the bundle can be had."""
+        """True once all the needed frames have been received."""
         return 0 < self.needed == self.have
 
     def __str__(self) -> str:
@@ -35,7 +35,7 @@ class Progress:
 
 
 class Collector:
-    """Gathers one bundle. Each refusal is a UsageError of one sentence."""
+    """Collects the pieces of one bundle. Invalid input raises UsageError."""
 
     def __init__(self) -> None:
         self._whole = b""
@@ -43,15 +43,15 @@ class Collector:
 
     @property
     def progress(self) -> Progress:
-        """How far it is."""
+        """The numbers of frames received and needed so far."""
         return Progress(1, 1) if self._whole else Progress(self._reader.have, self._reader.needed)
 
-    def add(self, brought: bytes | str) -> Progress:
-        """Take a file's content, a text, or what a QR code says; what is in none of the forms is passed over."""
-        if isinstance(brought, bytes) and brought.startswith(MAGIC):
-            self._add_whole(brought)
+    def add(self, content: bytes | str) -> Progress:
+        """Add a file's content, a text or a scanned QR code, ignoring anything in no known encoding."""
+        if isinstance(content, bytes) and content.startswith(MAGIC):
+            self._add_whole(content)
             return self.progress
-        text = _INVISIBLE.sub("", brought if isinstance(brought, str) else brought.decode(errors="replace"))
+        text = _INVISIBLE.sub("", content if isinstance(content, str) else content.decode(errors="replace"))
         for data in armour.read(text):
             self._add_whole(data)
         for frame in dict.fromkeys(_frames_in(text)):
@@ -59,11 +59,17 @@ class Collector:
         return self.progress
 
     def bundle(self) -> bytes:
-        """The bundle; its own checksum is still to be checked, as BBQr has none."""
+        """Return the complete bundle. The caller must still verify its checksum, because BBQr has none."""
         if not self.progress.have:
-            raise UsageError("no bundle was found: expected its file, its text, or frames of BBQr or UR")
+            raise UsageError(
+                "no bundle was found: expected a bundle file, armoured text, or BBQr or UR frames",
+                code="not-a-bundle",
+            )
         if not self.progress.is_complete:
-            raise UsageError(f"only {self.progress} are here; bring them together with the others")
+            raise UsageError(
+                f"only {self.progress} were read; supply them together with the missing ones",
+                code="bundle-incomplete",
+            )
         return self._whole or _checked(self._reader.data())
 
     def _add_whole(self, data: bytes) -> None:
@@ -84,21 +90,23 @@ def _checked(data: bytes) -> bytes:
     if len(data) > MAX_BYTES:
         raise TooLarge
     if not data.startswith(MAGIC):
-        raise UsageError("this was read whole, but is not a bundle of Assent; is it the right one?")
+        raise UsageError(
+            "the data is complete but is not a bundle of Assent; is it the right one?", code="not-a-bundle"
+        )
     return data
 
 
 def _frames_in(text: str) -> list[str]:
-    """The frames in capitals, also those that a mail program broke into lines."""
+    """Return the frames in `text` in upper case, rejoining any that a mail program wrapped."""
     frames: list[list[str]] = []
-    may_go_on = False
+    may_continue = False
     for quoted in text.splitlines():
         line = quoted.strip().lstrip("> \t")
-        if may_go_on and _REST.fullmatch(line) and line.islower() == frames[-1][0].islower():
+        if may_continue and _REST.fullmatch(line) and line.islower() == frames[-1][0].islower():
             frames[-1].append(line)
-            may_go_on = len(line) >= len(frames[-1][0])
+            may_continue = len(line) >= len(frames[-1][0])
         else:
-            found = _FRAME.findall(line)
-            frames.extend([one] for one in found)
-            may_go_on = bool(found) and line.endswith(found[-1]) and len(line) >= _NARROWEST
+            matches = _FRAME.findall(line)
+            frames.extend([frame] for frame in matches)
+            may_continue = bool(matches) and line.endswith(matches[-1]) and len(line) >= _NARROWEST
     return ["".join(pieces).upper() for pieces in frames]

@@ -1,4 +1,4 @@
-"""The fountain code of multi-part UR (BCR-2024-001): which fragments a part mixes, and the way back."""
+"""The fountain code of multi-part UR (BCR-2024-001): choosing the fragments of each part, and decoding them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _WORD = 2**64
 
 
 def mixed_in(*, seq_num: int, seq_len: int, checksum: int) -> tuple[int, ...]:
-    """The places of the fragments whose exclusive or is this part; the first parts are the fragments themselves."""
+    """Return the indexes of the fragments that are XORed into a part. Parts 1 to `seq_len` are single fragments."""
     if seq_num <= seq_len:
         return (seq_num - 1,)
     draws = _xoshiro(struct.pack(">II", seq_num, checksum))
@@ -28,7 +28,7 @@ def mixed_in(*, seq_num: int, seq_len: int, checksum: int) -> tuple[int, ...]:
 
 
 class Equations:
-    """Parts as equations over GF(2), kept in echelon form: any that are independent and enough give the fragments."""
+    """Received parts as linear equations over GF(2), in echelon form. Enough independent ones yield all fragments."""
 
     def __init__(self) -> None:
         self._rows: dict[int, tuple[int, int]] = {}
@@ -36,9 +36,9 @@ class Equations:
     def __len__(self) -> int:
         return len(self._rows)
 
-    def add(self, places: tuple[int, ...], value: int) -> None:
-        """Take one part; Mixed when it contradicts the others."""
-        unknowns = sum(1 << place for place in places)
+    def add(self, indexes: tuple[int, ...], value: int) -> None:
+        """Add a part, given its fragment indexes and value. Raise Mixed if it contradicts the earlier parts."""
+        unknowns = sum(1 << index for index in indexes)
         while row := self._rows.get(unknowns.bit_length() - 1):
             unknowns, value = unknowns ^ row[0], value ^ row[1]
         if unknowns:
@@ -47,10 +47,10 @@ class Equations:
             raise Mixed
 
     def solved(self) -> tuple[int, ...]:
-        """The fragments, once there are as many equations as fragments."""
+        """Return the fragments. Call this only when there are as many equations as fragments."""
         fragments: list[int] = []
-        for place in range(len(self)):
-            unknowns, value = self._rows[place]
+        for index in range(len(self)):
+            unknowns, value = self._rows[index]
             while unknowns := unknowns ^ (1 << unknowns.bit_length() - 1):
                 value ^= fragments[unknowns.bit_length() - 1]
             fragments.append(value)
@@ -58,10 +58,10 @@ class Equations:
 
 
 def _xoshiro(seed: bytes) -> Iterator[float]:
-    """Xoshiro256**, as fractions of one."""
+    """Yield Xoshiro256** outputs as floats in [0, 1)."""
     s0, s1, s2, s3 = struct.unpack(">4Q", hashlib.sha256(seed).digest())
     while True:
-        # Rounding could reach 1, which is not a place in a list.
+        # Rounding could give 1.0, which would index past the end of a list.
         yield min(_rotated(s1 * 5 % _WORD, 7) * 9 % _WORD / _WORD, 1 - 2**-53)
         s0, s1, s2, s3 = s0 ^ s1 ^ s3, s0 ^ s1 ^ s2, s0 ^ s2 ^ (s1 << 17) % _WORD, _rotated(s1 ^ s3, 45)
 
@@ -72,7 +72,7 @@ def _rotated(word: int, bits: int) -> int:
 
 @lru_cache(maxsize=4)
 def _degrees(count: int) -> tuple[tuple[float, int], ...]:
-    """The alias table that gives degree n the weight 1/n; all implementations must round in the same order."""
+    """Build the alias table that gives degree n the weight 1/n. All implementations must round in the same order."""
     weights = [1 / degree for degree in range(1, count + 1)]
     total = reduce(add, weights)  # `sum` rounds differently from Python 3.12 on
     shares = [weight * count / total for weight in weights]

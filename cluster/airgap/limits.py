@@ -1,4 +1,4 @@
-"""What all forms share: how a bundle begins, how large it may be, and the ways in which reading one fails."""
+"""The magic prefix, size limits and errors that all bundle encodings share."""
 
 from __future__ import annotations
 
@@ -9,32 +9,41 @@ __all__ = ["MAGIC", "MAX_BYTES", "MAX_FRAMES", "Damaged", "Mixed", "TooLarge", "
 MAGIC = b"assent-bundle"
 MAX_BYTES = 4 * 1024**2
 MAX_FRAMES = 36**2 - 1
-"""BBQr cannot count further, and showing so many takes more than five minutes."""
+"""The most frames that BBQr can number. Showing that many takes over five minutes."""
 
 
 class Damaged(UsageError):
-    """A text or a frame is not as it was written."""
+    """A text or frame is corrupt or truncated."""
 
     def __init__(self, what: str) -> None:
-        super().__init__(f"{what} is damaged or cut short; copy or scan it again")
+        super().__init__(f"{what} is damaged or cut short; copy or scan it again", code="bundle-damaged")
 
 
 class Mixed(UsageError):
-    """Two things were brought that do not belong together."""
+    """The input contains pieces of more than one bundle or series."""
 
     def __init__(self) -> None:
-        super().__init__("different bundles or series of frames are mixed here; bring one at a time")
+        super().__init__(
+            "different bundles or series of frames are mixed in the input; supply one at a time",
+            code="bundles-mixed",
+        )
 
 
 class TooLarge(UsageError):
-    """What was brought is, or would unpack to, more than a bundle can be."""
+    """The input, or its decompressed form, exceeds the maximum bundle size."""
 
     def __init__(self) -> None:
-        super().__init__(f"this is larger than any bundle ({MAX_BYTES // 1024**2} MiB); is it the right one?")
+        super().__init__(
+            f"this is larger than any bundle ({MAX_BYTES // 1024**2} MiB); is it the right one?",
+            code="bundle-too-large",
+        )
 
 
 class TooManyFrames(UsageError):
-    """The bundle does not fit a series of QR codes of this size."""
+    """The bundle needs more than MAX_FRAMES QR codes of the chosen version."""
 
     def __init__(self) -> None:
-        super().__init__(f"this bundle needs more than {MAX_FRAMES:,} QR codes; carry it as a file (--out)")
+        super().__init__(
+            f"this bundle needs more than {MAX_FRAMES:,} QR codes; transfer it as a file (--out)",
+            code="too-many-frames",
+        )

@@ -1,11 +1,11 @@
-"""One QR code: how much it holds, its modules, and how a terminal draws them."""
+"""Single QR codes: their capacity, their module matrix, and their rendering in a terminal."""
 
 from __future__ import annotations
 
 __all__ = ["SMALLEST", "LARGEST", "capacity", "modules", "fitting_version", "terminal_lines"]
 
 SMALLEST, LARGEST = 5, 27
-"""The versions that we show: below, a frame is mostly its header; above, a laptop's camera has too few pixels."""
+"""The range of QR versions shown. Smaller frames are mostly header; larger ones are too dense for a laptop camera."""
 
 _CAPACITY = (
     25, 47, 77, 114, 154, 195, 224, 279, 335, 395, 468, 535, 619, 667, 758, 854, 938, 1046, 1153, 1249,
@@ -13,33 +13,33 @@ _CAPACITY = (
     4087, 4296,
 )  # fmt: skip
 _BORDER = 2
-# From the cube of 256 colours, which themes leave alone.
+# These colours are from the 256-colour cube, which terminal themes do not change.
 _WHITE_ON_BLACK = "\x1b[38;5;231;48;5;16m"
 
 
 def capacity(version: int) -> int:
-    """How many alphanumeric characters a code of this version holds, at the lowest level of error correction."""
+    """Return the alphanumeric capacity of a QR version at the lowest error correction level."""
     if not 1 <= version <= len(_CAPACITY):
-        raise ValueError("a QR code has a version from 1 to 40")
+        raise ValueError("the QR version must be from 1 to 40")
     return _CAPACITY[version - 1]
 
 
 def modules(frame: str, version: int, *, mask: int = 2) -> tuple[bytes, ...]:
-    """The rows of a frame's code, without a border; 1 is dark."""
+    """Return the rows of a frame's QR code without a border. A dark module is 1."""
     import segno
 
-    # Looking for the best mask takes four times as long, which is too slow for an animation.
+    # Choosing the best mask takes four times as long, which is too slow for an animation.
     code = segno.make_qr(frame, version=version, error="l", mode="alphanumeric", mask=mask)
     return tuple(bytes(row) for row in code.matrix)
 
 
 def fitting_version(*, columns: int, lines: int) -> int:
-    """The largest version that so many characters can show; less than `SMALLEST` where they are too few."""
+    """Return the largest QR version that fits a terminal of this size. It is below `SMALLEST` if none fits."""
     return min(LARGEST, (min(columns, 2 * lines) - 2 * _BORDER - 17) // 4)
 
 
 def terminal_lines(rows: tuple[bytes, ...]) -> tuple[str, ...]:
-    """A code with its border, two rows to a line, dark on light whatever the terminal's colours are."""
+    """Render a QR code with its border, two rows per line, dark on light in any terminal theme."""
     edge, blank = bytes(_BORDER), bytes(len(rows) + 2 * _BORDER)
     framed = [blank] * _BORDER + [edge + row + edge for row in rows] + [blank] * (_BORDER + 1)
     lines = (

@@ -1,4 +1,4 @@
-"""A bundle as an animation, in either form."""
+"""A bundle as a sequence of QR frames, in either BBQr or UR."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from cluster.airgap import bbqr, ur
 __all__ = ["FORMS", "Series", "series"]
 
 FORMS = {"bbqr": "BBQr", "ur": "UR"}
-"""How each is typed, and how it is spelled."""
+"""Maps each encoding's command-line name to its display name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """A reader needs `count` frames; `frame` gives the one for each step, without end."""
+    """An endless QR animation. `frame(step)` returns the text to show, and a reader needs `count` distinct frames."""
 
     form: str
     version: int
@@ -24,7 +24,7 @@ class Series:
 
 
 def series(data: bytes, form: str, version: int) -> Series:
-    """The animation in one of `FORMS`; TooManyFrames where the version is too small for the data."""
+    """Encode `data` in one of `FORMS`. Raise TooManyFrames if the QR version is too small for it."""
     if form == "ur":
         writer = ur.Writer(data, version)
         return Series(form, version, writer.count, writer.frame)

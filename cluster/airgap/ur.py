@@ -1,4 +1,4 @@
-"""Uniform Resources of type `bytes`: an endless series of QR codes, in which a later one replaces a missed one."""
+"""Uniform Resources (UR) of type `bytes`: an endless series of QR codes, where later frames replace missed ones."""
 
 from __future__ import annotations
 
@@ -17,41 +17,43 @@ __all__ = ["Writer", "Reader"]
 
 _FRAME = re.compile(r"UR:([A-Z0-9-]{1,40})/(?:([0-9]{1,10})-([0-9]{1,10})/)?([A-Z]+)")
 _NUMBER, _BYTES, _ARRAY = 0, 2, 4
-"""The major types of CBOR that a part has."""
-_AROUND_CHARS = 85
-"""More than a frame has besides its fragment: type, numbers, CBOR and checksum."""
+"""The CBOR major types that a part uses."""
+_OVERHEAD_CHARS = 85
+"""An upper bound on a frame's overhead: type, sequence numbers, CBOR headers and checksum."""
 _MAX_READ = 5_000
-"""So many fragments another program's series may have; solving for them takes quadratic time."""
+"""The most fragments accepted in a series from another program, since decoding takes quadratic time."""
 
 
 class Writer:
-    """The frames of some data, in QR codes of one version; `count` of them are needed."""
+    """Encodes data as UR frames for one QR version. A reader needs `count` of them."""
 
     def __init__(self, data: bytes, version: int = 27) -> None:
-        room = (capacity(version) - _AROUND_CHARS) // 2
-        if room < 1:
+        fragment_bytes = (capacity(version) - _OVERHEAD_CHARS) // 2
+        if fragment_bytes < 1:
             raise ValueError("a UR frame needs version 4 or more")
         self._message = _head(_BYTES, len(data)) + data
         self._checksum = zlib.crc32(self._message)
-        self.count = ceil(len(self._message) / room)
+        self.count = ceil(len(self._message) / fragment_bytes)
         if self.count > MAX_FRAMES:
             raise TooManyFrames
 
     def frame(self, at: int) -> str:
-        """The frame at a place in the series, from 0 on."""
+        """Return the frame at index `at` of the series, counting from 0."""
         if self.count == 1:
             return f"UR:BYTES/{bytewords.write(self._message)}"
         each, value = ceil(len(self._message) / self.count), 0
-        for place in mixed_in(seq_num=at + 1, seq_len=self.count, checksum=self._checksum):
-            value ^= int.from_bytes(self._message[place * each : (place + 1) * each].ljust(each, b"\0"))
-        numbers = (_head(_NUMBER, one) for one in (at + 1, self.count, len(self._message), self._checksum))
+        for index in mixed_in(seq_num=at + 1, seq_len=self.count, checksum=self._checksum):
+            value ^= int.from_bytes(self._message[index * each : (index + 1) * each].ljust(each, b"\0"))
+        numbers = (
+            _head(_NUMBER, number) for number in (at + 1, self.count, len(self._message), self._checksum)
+        )
         part = b"".join((_head(_ARRAY, 5), *numbers, _head(_BYTES, each), value.to_bytes(each)))
         return f"UR:BYTES/{at + 1}-{self.count}/{bytewords.write(part)}"
 
 
 @dataclass(frozen=True, slots=True)
 class _Shape:
-    """What all parts of a series say alike."""
+    """The parameters that all parts of one series share."""
 
     seq_len: int = 0
     message_len: int = 0
@@ -60,7 +62,7 @@ class _Shape:
 
 
 class Reader:
-    """Gathers the frames of one series, in any order and however often."""
+    """Collects the frames of one UR series, in any order and with repeats."""
 
     def __init__(self) -> None:
         self._shape = _Shape()
@@ -68,26 +70,28 @@ class Reader:
 
     @property
     def have(self) -> int:
-        """How many frames brought something new."""
+        """The number of independent frames received."""
         return len(self._equations)
 
     @property
     def needed(self) -> int:
-        """How many such frames make the whole."""
+        """The number of independent frames needed to decode the series."""
         return self._shape.seq_len
 
     def add(self, frame: str) -> None:
-        """Take one frame in capitals; one that is refused changes nothing."""
+        """Add one upper-case frame. A rejected frame leaves the reader unchanged."""
         seq_num, shape, part = _parsed(frame)
         if self.have and shape != self._shape:
             raise Mixed
-        places = mixed_in(seq_num=seq_num, seq_len=shape.seq_len, checksum=shape.checksum)
-        self._equations.add(places, int.from_bytes(part))
+        indexes = mixed_in(seq_num=seq_num, seq_len=shape.seq_len, checksum=shape.checksum)
+        self._equations.add(indexes, int.from_bytes(part))
         self._shape = shape
 
     def data(self) -> bytes:
-        """What the whole series holds."""
-        padded = b"".join(one.to_bytes(self._shape.fragment_len) for one in self._equations.solved())
+        """Return the decoded data of the complete series. Raise Damaged if its checksum or length is wrong."""
+        padded = b"".join(
+            fragment.to_bytes(self._shape.fragment_len) for fragment in self._equations.solved()
+        )
         message = padded[: self._shape.message_len]
         if zlib.crc32(message) != self._shape.checksum:
             raise Damaged("the UR series")
@@ -98,20 +102,21 @@ class Reader:
 
 
 def _parsed(frame: str) -> tuple[int, _Shape, bytes]:
-    found = _FRAME.fullmatch(frame)
-    if found is None:
+    matched = _FRAME.fullmatch(frame)
+    if matched is None:
         raise Damaged("a UR frame")
-    if found[1] != "BYTES":
-        raise UsageError(f"this is ur:{found[1].lower()}, not a bundle of Assent; is it the right code?")
-    body = bytewords.read(found[4])
-    if found[2] is None:
+    if matched[1] != "BYTES":
+        raise UsageError(f"this is ur:{matched[1].lower()}, not a bundle of Assent; is it the right code?")
+    body = bytewords.read(matched[4])
+    if matched[2] is None:
         return 1, _Shape(1, len(body), zlib.crc32(body), len(body)), body
     (items, seq_num, *numbers), part = _heads(body, _ARRAY, *[_NUMBER] * 4, _BYTES)
     shape = _Shape(*numbers)
     if shape.message_len > MAX_BYTES + 5 or shape.seq_len > _MAX_READ:
         raise TooLarge
     if (
-        (items, seq_num, shape.seq_len, shape.fragment_len) != (5, int(found[2]), int(found[3]), len(part))
+        (items, seq_num, shape.seq_len, shape.fragment_len)
+        != (5, int(matched[2]), int(matched[3]), len(part))
         or 0 in (seq_num, shape.seq_len, len(part))
         or ceil(shape.message_len / len(part)) != shape.seq_len
     ):
@@ -127,7 +132,7 @@ def _head(major: int, number: int) -> bytes:
 
 
 def _heads(data: bytes, *majors: int) -> tuple[list[int], bytes]:
-    """The numbers in CBOR heads of these types, each of 32 bits at most, and what follows them."""
+    """Parse CBOR heads of these major types, each up to 32 bits. Return their values and the remaining bytes."""
     numbers = []
     for major in majors:
         if not data or data[0] >> 5 != major or (short := data[0] & 31) > 26:

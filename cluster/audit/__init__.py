@@ -1,8 +1,8 @@
-"""Judges a whole run of a cluster afterwards, from files alone: six rules, each a function of one `Run`.
+"""Audits a cluster's past activity from files alone, against six rules that are each a function of one `Run`.
 
-Pure: what is read from disks comes in as values (`ChainFile`, `SpokenFile`), and what was found goes out as a
-`Report`. It is no part of signing, and nothing in it is believed because a machine said so: letters count with their
-signatures, wallets with all acknowledgements, signatures with the transaction that they finish.
+The package does no I/O and takes no part in signing: it takes `ChainFile` and `SpokenFile` values and returns a
+`Report`. It trusts no machine's claims. Messages need valid signatures, wallets need all acknowledgements, and
+transaction signatures must finalise their transaction.
 """
 
 from cluster.audit.record_logs import ChainFile, Row

@@ -1,9 +1,9 @@
-"""N6: every signature maps to genuine approvals for exactly that request.
+"""Rule N6: every signature traces back to genuine approvals of exactly that request.
 
-From the transaction backwards: it verifies whole; each node among its signers has a record of signing this request;
-each such record stands after the client's own signed request and the node's approval under the policy then in force;
-and the order that it answered holds a genuine verdict of every signer, good at that moment, of a quorum that may
-sign and that meets every demand.
+Working back from the transaction: it must fully verify, and each node that signed it must have a signing
+record. That record must follow the client's signed request and the node's approval under the policy active at
+the time. The order that it answered must hold a genuine, unexpired verdict from every signer, in a valid quorum
+that meets the node's conditions.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ from policy.quorum import Seat
 Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
 
 Signers = dict[bytes, dict[bytes, set[bytes]]]
-"""The nodes that have a record of signing, by request id and then by session id."""
+"""The nodes that have a signing record, by request id and then by session id."""
 
 
 @dataclass(slots=True)
 class _State:
-    """What a node had written down, while its chain is read."""
+    """A node's requests, judgements and policies up to the current point in its record log."""
 
     requests: set[bytes] = field(default_factory=set)
     judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
@@ -45,7 +45,7 @@ class _State:
 
 
 def every_approval(run: Run) -> Result:
-    """Judge N6."""
+    """Check rule N6: every signature has genuine approvals."""
     result = Result("N6", "signatures and approvals")
     signed: Signers = {}
     unseen = 0
@@ -55,17 +55,17 @@ def every_approval(run: Run) -> Result:
             if isinstance(entry.body, SignedRecord):
                 sessions = signed.setdefault(entry.body.request_id, {})
                 sessions.setdefault(entry.body.session_id, set()).add(chain.identity)
-                unseen += not _record(run, chain, entry, entry.body, state, result)
-            _take(run, chain, entry, state, result)
-    _finals(run, signed, result)
-    _verdicts(run, result)
+                unseen += not _check_signing_record(run, chain, entry, entry.body, state, result)
+            _apply_entry(run, chain, entry, state, result)
+    _check_finals(run, signed, result)
+    _check_verdicts(run, result)
     if unseen:
         result.gaps.append(f"{unseen:_} records of sessions whose order stands in no transcript here")
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
 
-def _take(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
+def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
     match entry.body:
         case RequestRecord(request=request):
             request_id, fault = _request_fault(run, request)
@@ -81,13 +81,13 @@ def _take(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Resul
         case PolicyRecord(digest=digest):
             state.policies[entry.wallet_id] = digest
         case PersonSaidRecord(word=word, at_ms=at_ms):
-            _person(run, chain, entry, word.letter, at_ms, result)
+            _check_reply(run, chain, entry, word.letter, at_ms, result)
         case _:
             pass
 
 
 def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
-    """The id of a request on record, and what is wrong with its letter, if anything is."""
+    """Return a stored request's id and the fault in its message, which is "" if there is none."""
     try:
         message = open_inner(request, Kind.REQUEST)
     except BadMessage as bad:
@@ -95,24 +95,26 @@ def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
     subject = run.subject(message.header.request_id)
     if isinstance(subject, str):
         return message.header.request_id, subject
-    stranger = message.header.sender != subject.client
-    return subject.request_id, "it is not from the client of that request" if stranger else ""
+    wrong_sender = message.header.sender != subject.client
+    return subject.request_id, "it is not from the client of that request" if wrong_sender else ""
 
 
-def _person(run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result) -> None:
-    """What a person said, they said of this request."""
+def _check_reply(
+    run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result
+) -> None:
+    """Check that a stored approver's reply is genuine and refers to its request."""
     assert isinstance(entry.body, PersonSaidRecord)
     request_id = b""
     try:
         request_id = header_of(message).request_id
-        said = read_person(entry.body.word, run.roster, at_ms)
+        reply = read_person(entry.body.word, run.roster, at_ms)
         subject = run.subject(request_id)
         if run.lacks_wallet(request_id):
             return
         if isinstance(subject, str):
             raise BadMessage("person-request", subject)
         check_person_about(
-            said,
+            reply,
             request_id=request_id,
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
@@ -122,48 +124,48 @@ def _person(run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
 
 
-def _record(
-    run: Run, chain: RecordLog, entry: Entry, kept: SignedRecord, state: _State, result: Result
+def _check_signing_record(
+    run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, state: _State, result: Result
 ) -> bool:
-    """One record of signing, against what stands before it; whether its order was at hand."""
-    if run.lacks_wallet(kept.request_id):
+    """Check a signing record against the records before it. Return False if its order is in no transcript."""
+    if run.lacks_wallet(record.request_id):
         return True
     result.checked += 1
 
     def broken(text: str) -> None:
-        result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.request_id))
+        result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 
-    judged = state.judged.get(kept.request_id)
-    force = state.policies.get(entry.wallet_id, state.policies.get(NO_WALLET, b""))
-    subject = run.subject(kept.request_id)
-    if kept.request_id not in state.requests or isinstance(subject, str):
+    judged = state.judged.get(record.request_id)
+    active_digest = state.policies.get(entry.wallet_id, state.policies.get(NO_WALLET, b""))
+    subject = run.subject(record.request_id)
+    if record.request_id not in state.requests or isinstance(subject, str):
         broken("signed a request that it never wrote down")
         return True
-    if (subject.spend_id, subject.wallet.wallet_id) != (kept.spend_id, entry.wallet_id):
+    if (subject.spend_id, subject.wallet.wallet_id) != (record.spend_id, entry.wallet_id):
         broken("signed another spend than the request is for")
     if judged is None or judged.decision != Decision.APPROVE:
         broken("signed what it had not approved")
-    elif (judged.spend_id, judged.policy_digest) != (kept.spend_id, kept.policy_digest):
+    elif (judged.spend_id, judged.policy_digest) != (record.spend_id, record.policy_digest):
         broken("approved another spend, or under another policy, than it signed")
-    elif kept.policy_digest != force:
+    elif record.policy_digest != active_digest:
         broken("signed under a policy that was not in force")
-    found = run.letters.orders.get(kept.order_digest)
-    if found is None:
+    order = run.letters.orders.get(record.order_digest)
+    if order is None:
         return False
-    fault = _order_fault(run, chain, found[0], kept, subject)
+    fault = _order_fault(run, chain, order[0], record, subject)
     if fault:
         broken(fault)
     return True
 
 
-def _order_fault(run: Run, chain: RecordLog, order: Order, kept: SignedRecord, subject: Subject) -> str:
-    """What the order that was answered lacks of an approval by every signer; "" where nothing."""
+def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord, subject: Subject) -> str:
+    """Return why the answered order is not a valid quorum of genuine approvals, or "" if it is."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
-    for one in order.entries:
+    for entry in order.entries:
         try:
             approval = read_approval(
-                one, charter, kept.request_id, kept.spend_id, subject.nonce_count, kept.at_ms
+                entry, charter, record.request_id, record.spend_id, subject.nonce_count, record.at_ms
             )
         except BadMessage as bad:
             return f"answered an order without a genuine approval of every signer: {bad}"
@@ -179,49 +181,49 @@ def _order_fault(run: Run, chain: RecordLog, order: Order, kept: SignedRecord, s
     return f"answered an order that lacks what it demanded: {lacks[0]}" if lacks else ""
 
 
-def _finals(run: Run, signed: Signers, result: Result) -> None:
-    """Every transaction verifies, and its signers signed it together."""
+def _check_finals(run: Run, signed: Signers, result: Result) -> None:
+    """Check that every stored transaction verifies, and that its signers signed it in one session."""
     faults: dict[Transaction, str] = {}
     here = {chain.identity for chain in run.of_role("node")}
     for chain in run.chains:
-        for entry, kept in chain.of(FinalRecord):
-            if run.lacks_wallet(kept.request_id):
+        for entry, record in chain.of(FinalRecord):
+            if run.lacks_wallet(record.request_id):
                 continue
             result.checked += 1
-            key = (kept.request_id, kept.signatures, kept.signers, kept.transaction)
+            key = (record.request_id, record.signatures, record.signers, record.transaction)
             if key not in faults:
-                faults[key] = _final_fault(run, kept, signed, here)
+                faults[key] = _final_fault(run, record, signed, here)
             if faults[key]:
                 result.findings.append(
-                    Finding(chain.name, chain.file, faults[key], entry.height, kept.request_id)
+                    Finding(chain.name, chain.file, faults[key], entry.height, record.request_id)
                 )
 
 
-def _final_fault(run: Run, kept: FinalRecord, signed: Signers, here: set[bytes]) -> str:
-    subject = run.subject(kept.request_id)
+def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes]) -> str:
+    subject = run.subject(record.request_id)
     if isinstance(subject, str):
         return f"keeps a transaction of a request that cannot be read: {subject}"
     try:
-        transaction = subject.finalise(Signed(kept.signatures, kept.signers))
+        transaction = subject.finalise(Signed(record.signatures, record.signers))
     except BadRequest as bad:
         return f"keeps a transaction that does not verify: {bad}"
-    if transaction != kept.transaction:
+    if transaction != record.transaction:
         return "keeps another transaction than its signatures finish"
     members = subject.wallet.charter.members
-    nodes = {members[i].identity for i in kept.signers if i < len(members)} & here
-    if not any(nodes <= who for who in signed.get(kept.request_id, {}).values()):
+    nodes = {members[i].identity for i in record.signers if i < len(members)} & here
+    if not any(nodes <= who for who in signed.get(record.request_id, {}).values()):
         names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
         return f"keeps a transaction whose signers ({names}) have no record of signing it together"
     return ""
 
 
-def _verdicts(run: Run, result: Result) -> None:
-    """Every approval that a node signed stands in its chain, before the head that it names."""
+def _check_verdicts(run: Run, result: Result) -> None:
+    """Check that every approval a node sent is in its record log, before the log head that the verdict states."""
     approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
     for chain in run.of_role("node"):
         judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}
-        for entry, one in chain.of(JudgedRecord):
-            judged.setdefault(one.request_id, []).append((entry.height, one))
+        for entry, record in chain.of(JudgedRecord):
+            judged.setdefault(record.request_id, []).append((entry.height, record))
         approved.setdefault(chain.identity, []).append((chain, judged))
     for spoken in run.letters.of(Kind.VERDICT):
         header, verdict = spoken.letter.header, spoken.letter.body
@@ -230,7 +232,7 @@ def _verdicts(run: Run, result: Result) -> None:
             continue
         result.checked += 1
         if not any(
-            _stands(chain, judged.get(header.request_id, ()), verdict)
+            _is_recorded(chain, judged.get(header.request_id, ()), verdict)
             for chain, judged in approved[header.sender]
         ):
             text = "said an approval that it has no record of"
@@ -238,9 +240,11 @@ def _verdicts(run: Run, result: Result) -> None:
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 
 
-def _stands(chain: RecordLog, judged: list[tuple[int, JudgedRecord]] | tuple[()], verdict: Verdict) -> bool:
+def _is_recorded(
+    chain: RecordLog, judged: list[tuple[int, JudgedRecord]] | tuple[()], verdict: Verdict
+) -> bool:
     height = chain.heads.get(verdict.chain_head)
-    before = [one for at, one in judged if height is not None and at < height]
+    before = [record for at, record in judged if height is not None and at < height]
     if not before:
         return False
     last = before[-1]

@@ -1,7 +1,7 @@
-"""What counts against a limit, as plainly as it can be said: every question walks over everything that was signed.
+"""A simple reference model of spending limits, which scans all signed spends for every query.
 
-Written apart from `policy.budget.book` and `policy.judging.velocity`, which answer the same questions fast; where they
-and this disagree, one of them is wrong.
+It is written independently of the fast implementations in `policy.budget.book` and `policy.judging.velocity`,
+so any disagreement reveals a bug in one of them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Coin = tuple[bytes, int]
 
 @dataclass(frozen=True, slots=True)
 class Spend:
-    """One signed spend as a budget sees it; `at_ms` is on the policy clock of the node that signed it."""
+    """A signed spend as a budget counts it. `at_ms` is on the signing node's policy clock."""
 
     spend_id: bytes
     at_ms: int
@@ -30,7 +30,7 @@ class Spend:
 
 
 def layers(profile: Profile) -> Iterator[Profile]:
-    """A profile, and all that it extends."""
+    """Yield a profile and then each base profile that it extends."""
     layer: Profile | None = profile
     while layer is not None:
         yield layer
@@ -38,7 +38,7 @@ def layers(profile: Profile) -> Iterator[Profile]:
 
 
 def part_of(limit: int, profile: Profile, *, t: int, n: int) -> int:
-    """A node's part of a wallet's limit: floor(limit * (t-f) / (n-f)), for f evil nodes."""
+    """Return a node's part of a wallet-wide limit: limit * (t-f) // (n-f), where f nodes may be malicious."""
     f = profile.evil_nodes
     if f is None:
         f = 1 if n >= 3 else 0
@@ -47,18 +47,18 @@ def part_of(limit: int, profile: Profile, *, t: int, n: int) -> int:
 
 
 def inside(window: Window, at_ms: int, now_ms: int) -> bool:
-    """Whether a time that is not after now lies in the window that ends now."""
+    """Return True if `at_ms`, which must not be after `now_ms`, is in the window that ends at `now_ms`."""
     match window:
         case Rolling(length_ms=length_ms):
             return at_ms > now_ms - length_ms
         case Calendar():
-            return _page(window, at_ms) == _page(window, now_ms)
+            return _calendar_period(window, at_ms) == _calendar_period(window, now_ms)
         case _:
             return True
 
 
-def _page(window: Calendar, at_ms: int) -> tuple[int, ...]:
-    """The page of the calendar that a time stands on."""
+def _calendar_period(window: Calendar, at_ms: int) -> tuple[int, ...]:
+    """Return a key for the calendar day, week, month or year that contains this time."""
     local = (datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=at_ms)).astimezone(window.zone.tz)
     match window.period:
         case Period.DAY:
@@ -72,7 +72,7 @@ def _page(window: Calendar, at_ms: int) -> tuple[int, ...]:
 
 
 class Bookings:
-    """Books each spend under one of its coins: that of the newest earlier spend it conflicts with, or its least."""
+    """Assigns each spend to one input: that of the newest earlier spend that it conflicts with, or else its lowest."""
 
     def __init__(self) -> None:
         self._count = 0
@@ -81,7 +81,7 @@ class Bookings:
     def book(self, spend: Spend) -> Coin:
         """Return the coin under which the next spend is booked."""
         shared = [coin for coin in spend.coins if coin in self._newest]
-        # A forged record may name no coin; it then conflicts with nothing.
+        # A forged record may list no coin, and then conflicts with nothing.
         least = min(spend.coins, default=(spend.spend_id, -1))
         coin = max(shared, key=self._newest.__getitem__) if shared else least
         self._newest[coin] = self._count
@@ -95,25 +95,25 @@ def places(spends: Sequence[Spend]) -> list[Coin]:
 
 
 def breaches(rule: Velocity, spends: Sequence[Spend], part: dict[str, int]) -> Iterator[str]:
-    """What the newest of these spends made too much of, in words.
+    """Yield a description of each limit that the newest spend exceeds.
 
     Args:
-        spends: all that a node signed of a wallet up to now, each once, in order.
-        part: this node's part of each limit of the rule, by its key.
+        spends: all the spends that a node has signed for a wallet, once each, in order.
+        part: the node's part of each of the rule's limits, by limit name.
     """
     under, newest = places(spends), spends[-1]
-    for mine, whose in _scopes(rule, spends, newest):
+    for mine, recipient in _scopes(rule, spends, newest):
         held = [i for i in mine if inside(rule.window, spends[i].at_ms, newest.at_ms)]
-        used = _used(spends, under, held, whose)
-        for key, most in part.items():
-            if used[key] > most:
-                yield f"{key} {used[key]:_} of {most:_} per {rule.window}"
+        used = _used(spends, under, held, recipient)
+        for key, limit in part.items():
+            if used[key] > limit:
+                yield f"{key} {used[key]:_} of {limit:_} per {rule.window}"
 
 
 def _scopes(
     rule: Velocity, spends: Sequence[Spend], newest: Spend
 ) -> Iterator[tuple[list[int], bytes | None]]:
-    """Which spends count together with the newest: all, those of who asks, or those to each whom it pays."""
+    """Yield the groups of spends that count together with the newest: all, by initiator, or by each recipient."""
     everyone = range(len(spends))
     match rule.per:
         case None:
@@ -126,17 +126,17 @@ def _scopes(
 
 
 def _used(
-    spends: Sequence[Spend], under: Sequence[Coin], held: Iterable[int], whose: bytes | None
+    spends: Sequence[Spend], under: Sequence[Coin], held: Iterable[int], recipient: bytes | None
 ) -> dict[str, int]:
-    """Of the spends that are booked under one coin the most expensive counts."""
+    """Return the usage of each limit. Of the spends booked under one coin, only the most expensive counts."""
     costs: dict[Coin, int] = {}
     fees: dict[Coin, int] = {}
     paid: set[bytes] = set()
     for i in held:
         spend, coin = spends[i], under[i]
         cost = spend.leaving_sats
-        if whose is not None:
-            cost = sum(sats for script, sats in spend.payments if script == whose)
+        if recipient is not None:
+            cost = sum(sats for script, sats in spend.payments if script == recipient)
         costs[coin] = max(costs.get(coin, 0), cost)
         fees[coin] = max(fees.get(coin, 0), spend.fee_sats)
         paid |= {script for script, _ in spend.payments}
@@ -149,7 +149,7 @@ def _used(
 
 
 def limits(rule: Velocity) -> dict[str, int]:
-    """The limits that a rule states, by their keys."""
+    """Return the limits that a rule sets, by limit name."""
     stated = {
         "sum": rule.sum_sats,
         "count": rule.count,
@@ -160,14 +160,14 @@ def limits(rule: Velocity) -> dict[str, int]:
 
 
 def start_of(window: Window, now_ms: int) -> int | None:
-    """The first millisecond of a window that ends now; None where it has none."""
+    """Return the first millisecond of the window that ends at `now_ms`, or None if the window is unbounded."""
     if isinstance(window, Rolling):
         return now_ms - window.length_ms + 1
     return window.start_ms(now_ms) if isinstance(window, Calendar) else None
 
 
 def at_most(spends: Sequence[Spend]) -> tuple[int, int]:
-    """What surely left, whichever of these confirm: of those that share coins the most expensive one, and how many."""
+    """Return the total amount and count of these spends, counting only the costliest of those that share coins."""
     groups: dict[int, tuple[set[Coin], int]] = {}
     group_of: dict[Coin, int] = {}
     for i, spend in enumerate(spends):

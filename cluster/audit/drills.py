@@ -1,7 +1,7 @@
-"""Drills under N2 and N3: their partial signatures have records, and their nonces meet one challenge, too.
+"""Rules N2 and N3 for drills: every partial signature has a record, and every nonce signs only one challenge.
 
-As with spends, what a record claims of its nonces is not believed: its partial signature must be good under those of
-the order, or a nonce could serve twice under the record of another.
+As with spends, a record's stated nonces are not trusted. Its partial signature must verify under the order's
+nonces, or a node could hide nonce reuse by recording a different nonce.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ from cluster.wallets.wallet import Wallet
 from taproot import SigningTask
 
 Session = tuple[bytes, int, bytes]
-"""One session of a drill: the drill's id, the number of the round, and the session's id."""
+"""A drill session's key: the drill id, the round number and the session id."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Ordered:
-    """What an order of a drill asked for: the wallet, the challenge, and everybody's nonces."""
+    """The content of a drill order: the wallet, the challenge and all the signers' nonces."""
 
     wallet: Wallet
     task: SigningTask
     signers: tuple[Signer, ...]
 
     def answers(self, identity: bytes, kept: DrillSigned) -> bool:
-        """Whether a record is this member's answer to it."""
+        """Return True if a record is this member's valid reply to the order."""
         me = self.wallet.charter.participant(identity)
-        named = [(one.participant, one.pubnonces) for one in self.signers]
+        named = [(signer.participant, signer.pubnonces) for signer in self.signers]
         if me is None or (me, kept.pubnonces) not in named:
             return False
         try:
@@ -46,40 +46,40 @@ class _Ordered:
 
 
 def check_records(run: Run, result: Result) -> None:
-    """Partial signatures of a drill that left stand in a record of their node."""
-    kept: dict[bytes, set[tuple[bytes, int, tuple[bytes, ...]]]] = {}
+    """Check that every drill partial signature that a node sent is in its record log."""
+    recorded: dict[bytes, set[tuple[bytes, int, tuple[bytes, ...]]]] = {}
     for chain in run.of_role("node"):
-        found = {(body.drill_id, body.round, body.psigs) for _, body in chain.of(DrillSigned)}
-        kept.setdefault(chain.identity, set()).update(found)
+        own = {(body.drill_id, body.round, body.psigs) for _, body in chain.of(DrillSigned)}
+        recorded.setdefault(chain.identity, set()).update(own)
     for spoken in run.letters.of(Kind.DRILL_PSIGS):
         header, body = spoken.letter.header, spoken.letter.body
         assert isinstance(body, DrillPsigs)
-        if not body.psigs or header.sender not in kept:
+        if not body.psigs or header.sender not in recorded:
             continue
         result.checked += 1
-        if (header.request_id, body.round, body.psigs) not in kept[header.sender]:
+        if (header.request_id, body.round, body.psigs) not in recorded[header.sender]:
             text = "sent a partial signature of a drill without a record of it"
             name = run.roster.name_of(header.sender)
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 
 
 def check_orders(run: Run, result: Result) -> None:
-    """A record of a drill names the session, and the nonces, of an order that was given."""
+    """Check that every drill record matches the session and nonces of an order that was sent."""
     orders = _sessions(run)
     rounds = {session[:2] for session in orders}
     for chain in run.of_role("node"):
-        for entry, kept in chain.of(DrillSigned):
-            given = orders.get((kept.drill_id, kept.round, kept.session_id))
-            if given is None and (kept.drill_id, kept.round) not in rounds:
+        for entry, record in chain.of(DrillSigned):
+            given = orders.get((record.drill_id, record.round, record.session_id))
+            if given is None and (record.drill_id, record.round) not in rounds:
                 result.gaps.append(f"{chain.name}: a drill whose order stands in no transcript here")
-            elif given is None or not given.answers(chain.identity, kept):
+            elif given is None or not given.answers(chain.identity, record):
                 text = "the record of a drill answers no order of it: another session, other nonces, or no signature"
-                result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.drill_id))
+                result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.drill_id))
 
 
 def _sessions(run: Run) -> dict[Session, _Ordered]:
-    """The sessions that were ordered, computed anew."""
-    found: dict[Session, _Ordered] = {}
+    """Recompute the drill sessions from the orders in the transcripts."""
+    sessions: dict[Session, _Ordered] = {}
     for spoken in run.letters.of(Kind.DRILL_ORDER):
         header, order = spoken.letter.header, spoken.letter.body
         assert isinstance(order, DrillOrder)
@@ -89,12 +89,12 @@ def _sessions(run: Run) -> dict[Session, _Ordered]:
         signers = tuple(_signers(wallet, order))
         task = challenge(wallet, header.request_id, order.round)
         session_id = wallet.session_id(round_id(header.request_id, order.round), signers, (task,))
-        found[header.request_id, order.round, session_id] = _Ordered(wallet, task, signers)
-    return found
+        sessions[header.request_id, order.round, session_id] = _Ordered(wallet, task, signers)
+    return sessions
 
 
 def _signers(wallet: Wallet, order: DrillOrder) -> Iterator[Signer]:
-    """The members among whom an order names, with the nonces of their own letters."""
+    """Yield the wallet members in an order, with the nonces from their own signed messages."""
     for signed in order.signers:
         try:
             message = open_inner(signed, Kind.DRILL_NONCES)

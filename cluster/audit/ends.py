@@ -1,8 +1,8 @@
-"""N1: every acknowledged request reached an end, and nothing was said that had not been written down.
+"""Rule N1: every acknowledged request ended, and nothing was announced before it was stored.
 
-A coordinator acknowledges a request with its first Status, a node by writing it down. An end is owed from a minute
-after the request expired, as far as its machine was heard of: what is still open within its life is named and is no
-breach, however the run ended.
+A coordinator acknowledges a request with its first `Status`, and a node by storing it. A request must have
+ended if its machine was still active a minute after the request expired. One that is open but unexpired is only
+noted, however the run ended.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ from cluster.requests.subject import Signed
 from cluster.roster.roster import digest
 
 GRACE_MS = 60_000
-"""How long after its expiry a request may still be without an end: a machine that is asleep ends it as it wakes."""
+"""How long a request may stay open after it expires, since a sleeping machine closes it only on waking."""
 
 LONGEST_LIFE_MS = 7 * 24 * 3_600_000
-"""No node keeps a request open for longer, whatever its letter says."""
+"""The longest time that a node keeps a request open, whatever expiry the request states."""
 
 
 def every_end(run: Run) -> Result:
-    """Judge N1."""
+    """Check rule N1: every acknowledged request ended."""
     result = Result("N1", "requests acknowledged")
     for chain in run.of_role("node", "coordinator"):
         _ends(run, chain, result)
@@ -62,7 +62,7 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
                 try:
                     header = header_of(request.letter)
                 except BadMessage:
-                    continue  # N6 says so
+                    continue  # reported under N6
                 until_ms = header.expires_at_ms
                 if chain.role == "node":
                     until_ms = min(until_ms, at_ms + LONGEST_LIFE_MS)
@@ -78,7 +78,7 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
                 owed.pop(request_id, None)
             case _:
                 pass
-    # What it said in a later life, after its disk was lost, is not a reason to expect more of this one.
+    # Ignore messages from boots after this disk was lost, which this log cannot know about.
     lives = ((chain.identity, boot_id) for boot_id in chain.boots)
     now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
     for request_id, (height, until_ms) in owed.items():
@@ -99,7 +99,7 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Written:
-    """The requests and transactions that stand in some chains."""
+    """The requests and transactions stored in a set of record logs."""
 
     requests: frozenset[bytes]
     finals: frozenset[tuple[bytes, bytes]]
@@ -109,16 +109,16 @@ class _Written:
         requests: set[bytes] = set()
         finals: set[tuple[bytes, bytes]] = set()
         for chain in chains:
-            requests |= {_request_id(kept) for _, kept in chain.of(RequestRecord)}
-            requests |= {digest(kept.charter) for _, kept in chain.of(CharterRecord)}
-            requests |= {digest(kept.charter) for _, kept in chain.of(WalletHeld)}
-            finals |= {(kept.request_id, kept.transaction) for _, kept in chain.of(FinalRecord)}
+            requests |= {_request_id(record) for _, record in chain.of(RequestRecord)}
+            requests |= {digest(record.charter) for _, record in chain.of(CharterRecord)}
+            requests |= {digest(record.charter) for _, record in chain.of(WalletHeld)}
+            finals |= {(record.request_id, record.transaction) for _, record in chain.of(FinalRecord)}
         return cls(frozenset(requests), frozenset(finals))
 
     def lacks(self, message: Message) -> str:
-        """What a coordinator told in a letter and stands in none of them; "" for nothing."""
+        """Describe what a coordinator's message announces that these logs lack, or return ""."""
         body, request_id = message.body, message.header.request_id
-        is_told = isinstance(body, Status) and body.state != Told.REJECTED and not _tells_of_wallets(body)
+        is_told = isinstance(body, Status) and body.state != Told.REJECTED and not _relays_wallet_lists(body)
         if isinstance(body, Status) and is_told and request_id not in self.requests:
             return f"told a client that a request is {body.state}, and has no record of it"
         if isinstance(body, Final) and (request_id, body.transaction) not in self.finals:
@@ -126,27 +126,27 @@ class _Written:
         return ""
 
 
-def _tells_of_wallets(status: Status) -> bool:
-    """Whether it passes on what nodes hold: that answers a client's question, whose id is not a request's."""
+def _relays_wallet_lists(status: Status) -> bool:
+    """Return True if the status relays the nodes' wallet lists. Its id is then that of a query, not a request."""
     return status.state == Told.RUNNING and any(node.heard is not None for node in status.nodes)
 
 
 def _acknowledged(run: Run, result: Result) -> None:
-    """What a coordinator told of a request stands in its chain: the request, and the transaction."""
-    anybodys = _Written.of(run.of_role("node", "coordinator"))
+    """Check that every request and transaction that a coordinator announced is in its record log."""
+    all_logs = _Written.of(run.of_role("node", "coordinator"))
     for identity, name in {chain.identity: chain.name for chain in run.of_role("coordinator")}.items():
         own, lost = _Written.of(run.chains_of(identity)), lost_lives(run, identity)
-        told: set[bytes] = set()
+        reported: set[bytes] = set()
         unseen: set[bytes] = set()
         for spoken in (*run.letters.of(Kind.STATUS), *run.letters.of(Kind.FINAL)):
             header = spoken.letter.header
-            if header.sender != identity or header.request_id in {NO_ID, *told}:
+            if header.sender != identity or header.request_id in {NO_ID, *reported}:
                 continue
             text = own.lacks(spoken.letter)
             if text and header.boot_id in lost and _may_be_true(run, spoken.letter):
-                unseen |= {header.request_id} if anybodys.lacks(spoken.letter) else set()
+                unseen |= {header.request_id} if all_logs.lacks(spoken.letter) else set()
             elif text:
-                told.add(header.request_id)
+                reported.add(header.request_id)
                 result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
         if unseen:
             text = "acknowledged or ended before its database was lost, and stand in no other"
@@ -154,7 +154,7 @@ def _acknowledged(run: Run, result: Result) -> None:
 
 
 def _may_be_true(run: Run, message: Message) -> bool:
-    """Whether what is told in a life without records may be true: a transaction verifies, or nobody can say."""
+    """Return False only if a message from a boot with no records announces a transaction that does not verify."""
     body, subject = message.body, run.subject(message.header.request_id)
     if not isinstance(body, Final) or isinstance(subject, str):
         return True
@@ -164,8 +164,8 @@ def _may_be_true(run: Run, message: Message) -> bool:
         return False
 
 
-def _request_id(kept: RequestRecord) -> bytes:
+def _request_id(record: RequestRecord) -> bytes:
     try:
-        return header_of(kept.request.letter).request_id
+        return header_of(record.request.letter).request_id
     except BadMessage:
         return NO_ID

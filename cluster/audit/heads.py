@@ -1,7 +1,7 @@
-"""N5: every chain holds by itself, and every head that was stated of it lies on it.
+"""Rule N5: every record log is internally consistent and contains every log head that its machine stated.
 
-A chain that was altered and hashed anew is whole in itself. What it cannot bring along is what its machine told
-others: heads in verdicts, greetings and notes, and the boot ids under which it spoke.
+A log that was altered and rehashed is still internally consistent. It is exposed by what its machine signed
+earlier: the heads in verdicts, `Hello` messages and the head note, and the boot ids that it used.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from cluster.records.log import Head, record_hash
 
 
 def every_head(run: Run) -> Result:
-    """Judge N5."""
+    """Check rule N5: every record log is intact and contains all its stated heads."""
     result = Result("N5", "records and stated heads")
     for chain in run.chains:
         result.checked += len(chain.source.rows)
-        _alone(chain, result)
-    _copies(run, result)
-    _stated(run, result)
-    _boots(run, result)
+        _check_log(chain, result)
+    _check_copies(run, result)
+    _check_stated_heads(run, result)
+    _check_boots(run, result)
     send_lost(run, result)
     result.gaps += [
         f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
@@ -34,8 +34,8 @@ def every_head(run: Run) -> Result:
     return result
 
 
-def _alone(chain: RecordLog, result: Result) -> None:
-    """The links of one chain, its tables, its records, and the note beside it."""
+def _check_log(chain: RecordLog, result: Result) -> None:
+    """Check one log's hash links, schema and records, and the head note stored beside it."""
     if chain.source.altered:
         result.findings.append(Finding(chain.name, chain.file, chain.source.altered))
     head = Head()
@@ -48,9 +48,9 @@ def _alone(chain: RecordLog, result: Result) -> None:
         head = Head(head.height + 1, expected)
     for height, why in chain.senseless:
         result.findings.append(Finding(chain.name, chain.file, f"a record makes no sense ({why})", height))
-    for _, kept in chain.of(QuarantineRecord):
+    for _, record in chain.of(QuarantineRecord):
         result.notes.append(
-            f"{chain.name}: its chain ended at {kept.height:_} records and had been at {kept.seen_height:_}; "
+            f"{chain.name}: its chain ended at {record.height:_} records and had been at {record.seen_height:_}; "
             f"it stopped until its owner let it go on ({chain.file})"
         )
     noted = chain.source.noted
@@ -59,8 +59,8 @@ def _alone(chain: RecordLog, result: Result) -> None:
         result.findings.append(Finding(chain.name, chain.file, text))
 
 
-def _copies(run: Run, result: Result) -> None:
-    """Two databases of one machine: one may be an older copy of the other, or the chain has forked."""
+def _check_copies(run: Run, result: Result) -> None:
+    """Compare each pair of databases of one machine, to tell an older copy or a rebuild from a fork."""
     for one, other in combinations(run.chains, 2):
         if one.identity != other.identity:
             continue
@@ -78,8 +78,8 @@ def _copies(run: Run, result: Result) -> None:
             result.findings.append(Finding(other.name, other.file, text, height))
 
 
-def _stated(run: Run, result: Result) -> None:
-    told: set[bytes] = set()
+def _check_stated_heads(run: Run, result: Result) -> None:
+    reported: set[bytes] = set()
     lost = {chain.identity: lost_lives(run, chain.identity) for chain in run.chains}
     for stated in run.letters.heads:
         chains = [chain for chain in run.chains if chain.identity == stated.sender]
@@ -88,8 +88,8 @@ def _stated(run: Run, result: Result) -> None:
         result.checked += 1
         if any(chain.heads.get(stated.hash) == stated.height for chain in chains):
             continue
-        if stated.sender not in told:  # one breach: all later heads lie beside the chain as well
-            told.add(stated.sender)
+        if stated.sender not in reported:  # report once: all later heads are off the log too
+            reported.add(stated.sender)
             text = "stated a head that does not lie on its chain"
             request_id = stated.letter.header.request_id.strip(b"\0") and stated.letter.header.request_id
             result.findings.append(
@@ -97,8 +97,8 @@ def _stated(run: Run, result: Result) -> None:
             )
 
 
-def _boots(run: Run, result: Result) -> None:
-    """A party that speaks under a boot id has a record of that start."""
+def _check_boots(run: Run, result: Result) -> None:
+    """Check that every boot id that a machine used has a start record in its log."""
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
         explained.setdefault(chain.identity, set()).update(chain.boots, lost_lives(run, chain.identity))

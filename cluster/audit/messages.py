@@ -1,4 +1,4 @@
-"""The letters of a run that prove something, each once, opened and with its signature checked."""
+"""The messages that an audit uses as evidence, deduplicated, parsed and with their signatures verified."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ WANTED = frozenset(
         Kind.DRILL_PSIGS,
     }
 )
-"""The kinds that an audit opens; the others prove nothing that these do not."""
+"""The message kinds that an audit parses. The others add no evidence."""
 
 _OF_A_CHAIN = frozenset({Kind.HEARTBEAT, Kind.VERDICT, Kind.PARTIAL_SIGNATURES, Kind.DRILL_PSIGS})
-"""What only a node with its chain says; under its identity a rescue may be gathered too, in a life without records."""
+"""The kinds that a node sends only with its record log. A rescue coordinator uses the node's identity without one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Spoken:
-    """A letter that its sender signed, and where it was found first."""
+    """A verified message and the place in the files where it was first found."""
 
     letter: Message
     where: str
@@ -42,7 +42,7 @@ class Spoken:
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A head that a machine stated of its own chain, under its signature."""
+    """A log head that a machine stated for its own record log in a signed message."""
 
     sender: bytes
     hash: bytes
@@ -53,7 +53,7 @@ class Stated:
 
 @dataclass(slots=True)
 class Messages:
-    """All of them, by kind; the orders by their digest, as a `signed` record names them."""
+    """An audit's verified messages by kind. `orders` is keyed by digest, which is how signing records refer to them."""
 
     roster: Roster
     spoken: dict[Kind, list[Spoken]] = field(default_factory=dict)
@@ -67,13 +67,13 @@ class Messages:
     _seen: set[tuple[bytes, bytes]] = field(default_factory=set)
 
     def receive(self, file: str, frames: Iterable[Frame]) -> None:
-        """Take a transcript in."""
+        """Add all the frames of a transcript."""
         for number, frame in enumerate(frames):
             self.frames += 1
             self.take(SignedMessage(frame.letter, frame.signature), f"{file} frame {number}")
 
     def take(self, signed: SignedMessage, where: str) -> None:
-        """Take one letter in, if it proves something; what was altered on its way proves nothing."""
+        """Add one message if it is new and of a wanted kind. An invalid one is only counted, in `worthless`."""
         key = (signed.letter, signed.signature)
         if key in self._seen:
             return
@@ -83,9 +83,7 @@ class Messages:
             if header.kind not in WANTED:
                 return
             if header.cluster_id != self.roster.cluster_id or not self.roster.role_of(header.sender):
-                raise BadMessage(
-                    "letter-stranger", "nobody of this cluster said it, or not about this cluster"
-                )
+                raise BadMessage("letter-stranger", "the sender or cluster id is not in this roster")
             message = open_message(signed.letter, signed.signature, header.sender)
         except BadMessage:
             self.worthless += 1
@@ -93,7 +91,7 @@ class Messages:
         self._keep(Spoken(message, where))
 
     def of(self, kind: Kind) -> list[Spoken]:
-        """All letters of one kind, in the order in which they were found."""
+        """Return the messages of one kind, in the order found."""
         return self.spoken.get(kind, [])
 
     def _keep(self, spoken: Spoken) -> None:
@@ -108,7 +106,8 @@ class Messages:
             case Hello() | Heartbeat() | Verdict() as said:
                 stated = Stated(header.sender, said.chain_head, said.chain_height, where, message)
                 self.heads += [stated] if of_a_chain else []
-                if not isinstance(said, Verdict):  # a frame's own time is that of the transcript's owner
+                # use the signed clock, since a frame's timestamp is from the transcript's owner
+                if not isinstance(said, Verdict):
                     life = header.sender, header.boot_id
                     self.last_said_ms[life] = max(self.last_said_ms.get(life, 0), said.clock_ms)
             case Beats(beats=beats):
@@ -126,7 +125,7 @@ class Messages:
                 pass
 
     def _inside(self, signed: SignedMessage, kind: Kind, where: str) -> None:
-        """Take in a letter that another carries, if it may: else a liar's letters could hold letters without end."""
+        """Add a nested message only if it has the expected kind, which prevents unbounded nesting."""
         try:
             fits = header_of(signed.letter).kind is kind
         except BadMessage:

@@ -1,8 +1,8 @@
-"""N3: no nonce met two challenges: every session is computed anew from the order that was answered.
+"""Rule N3: no nonce signed two challenges. Each session is recomputed from the order that was answered.
 
-A nonce that was offered, or ordered, in several sessions is no breach; answering two of them would give the share
-away. What a record claims of its nonces is not believed where the order is at hand: the partial signatures must be
-good under the very nonces of that order.
+A nonce may be offered or ordered in several sessions, but signing in two of them leaks the share. Where the
+order is available, a record's stated nonces are not trusted: its partial signatures must verify under the
+order's nonces.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from cluster.requests.subject import Subject
 from cluster.wallets.scheme import Blame, Signer
 
 Challenge = tuple[bytes, int]
-"""What a nonce was used for: the session, and the signing task in it."""
+"""One use of a nonce: the session id and the index of the signing task."""
 
 
 @dataclass(slots=True)
-class _Met:
-    """Which challenges each nonce of a machine met, and where that was found first."""
+class _NonceUses:
+    """The challenges that each machine's nonces signed, and where each use was first found."""
 
     challenges: dict[tuple[bytes, bytes], dict[Challenge, tuple[str, int | None]]] = field(
         default_factory=dict
@@ -46,22 +46,22 @@ class _Met:
 
 
 def every_nonce(run: Run) -> Result:
-    """Judge N3."""
+    """Check rule N3: no nonce signed two challenges."""
     result = Result("N3", "nonces used")
-    met, unseen = _Met(), 0
+    uses, unseen = _NonceUses(), 0
     for chain in run.of_role("node"):
-        for entry, kept in chain.of(SignedRecord):
-            met.note(chain.identity, kept.pubnonces, kept.session_id, chain.file, entry.height)
-            if kept.order_digest in run.letters.orders:
-                _check(run, chain, entry, kept, result)
+        for entry, record in chain.of(SignedRecord):
+            uses.note(chain.identity, record.pubnonces, record.session_id, chain.file, entry.height)
+            if record.order_digest in run.letters.orders:
+                _check(run, chain, entry, record, result)
             else:
                 unseen += 1
         for entry, drilled in chain.of(DrillSigned):
-            met.note(chain.identity, drilled.pubnonces, drilled.session_id, chain.file, entry.height)
+            uses.note(chain.identity, drilled.pubnonces, drilled.session_id, chain.file, entry.height)
     drills.check_orders(run, result)
-    _answered(run, met)
-    result.checked = len(met.challenges)
-    for (identity, _), challenges in met.challenges.items():
+    _answered(run, uses)
+    result.checked = len(uses.challenges)
+    for (identity, _), challenges in uses.challenges.items():
         if len(challenges) > 1:
             file, height = list(challenges.values())[-1]
             text = f"one nonce met {len(challenges)} challenges: its share must count as stolen"
@@ -73,7 +73,7 @@ def every_nonce(run: Run) -> Result:
 
 
 def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tuple[Signer, ...], bytes] | str:
-    """What an order asks for, computed anew: the request, its signers and the session id; or why it asks nothing."""
+    """Recompute an order's request, signers and session id. Return an error text if the order is invalid."""
     subject = run.subject(request_id)
     if isinstance(subject, str):
         return subject
@@ -96,27 +96,29 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
         return str(bad)
 
 
-def _check(run: Run, chain: RecordLog, entry: Entry, kept: SignedRecord, result: Result) -> None:
-    """A record against the order that it names."""
-    order, _ = run.letters.orders[kept.order_digest]
-    asked = session_of(run, order, kept.request_id)
-    if isinstance(asked, str):
-        return  # N6 says what is wrong with the request
-    subject, signers, session_id = asked
+def _check(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, result: Result) -> None:
+    """Check a signing record against the order that it names."""
+    order, _ = run.letters.orders[record.order_digest]
+    session = session_of(run, order, record.request_id)
+    if isinstance(session, str):
+        return  # an invalid request is reported under N6
+    subject, signers, session_id = session
     me = subject.wallet.charter.participant(chain.identity)
     mine = next((signer for signer in signers if signer.participant == me), None)
     text = ""
-    if session_id != kept.session_id:
+    if session_id != record.session_id:
         text = "the record names another session than the order that it answered"
-    elif mine is None or mine.pubnonces != kept.pubnonces:
+    elif mine is None or mine.pubnonces != record.pubnonces:
         text = "the record names other nonces than the order that it answered"
-    elif not _good(subject, signers, mine.participant, kept.psigs):
+    elif not _verifies(subject, signers, mine.participant, record.psigs):
         text = "its partial signatures were not made for the challenge of the order that it answered"
     if text:
-        result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.request_id))
+        result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 
 
-def _good(subject: Subject, signers: tuple[Signer, ...], participant: int, psigs: tuple[bytes, ...]) -> bool:
+def _verifies(
+    subject: Subject, signers: tuple[Signer, ...], participant: int, psigs: tuple[bytes, ...]
+) -> bool:
     tasks = subject.tasks(frozenset(signer.participant for signer in signers))
     try:
         subject.route.group.check(signers, {participant: psigs}, tasks)
@@ -125,13 +127,13 @@ def _good(subject: Subject, signers: tuple[Signer, ...], participant: int, psigs
     return True
 
 
-def _answered(run: Run, met: _Met) -> None:
-    """Partial signatures that left answer a session, whatever the records say."""
+def _answered(run: Run, uses: _NonceUses) -> None:
+    """Add the nonce uses that sent partial signatures prove, whatever the records say."""
     sessions: dict[bytes, tuple[Subject, tuple[Signer, ...]]] = {}
     for order, spoken in run.letters.orders.values():
-        asked = session_of(run, order, spoken.letter.header.request_id)
-        if not isinstance(asked, str):
-            sessions[asked[2]] = asked[:2]
+        session = session_of(run, order, spoken.letter.header.request_id)
+        if not isinstance(session, str):
+            sessions[session[2]] = session[:2]
     for spoken in run.letters.of(Kind.PARTIAL_SIGNATURES):
         header, body = spoken.letter.header, spoken.letter.body
         assert isinstance(body, PartialSignatures)
@@ -140,5 +142,5 @@ def _answered(run: Run, met: _Met) -> None:
         subject, signers = sessions[header.session_id]
         me = subject.wallet.charter.participant(header.sender)
         for signer in signers:
-            if signer.participant == me and _good(subject, signers, signer.participant, body.psigs):
-                met.note(header.sender, signer.pubnonces, header.session_id, spoken.where)
+            if signer.participant == me and _verifies(subject, signers, signer.participant, body.psigs):
+                uses.note(header.sender, signer.pubnonces, header.session_id, spoken.where)

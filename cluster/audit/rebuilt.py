@@ -1,9 +1,10 @@
-"""Coordinators whose database was lost and that began anew: what they said before is held against nobody.
+"""Handles coordinators that lost their database and were rebuilt, whose earlier messages are not counted as
+breaches.
 
-A coordinator holds no key and decides nothing, and losing its disk breaks no promise. A chain that says of itself,
-before its first start, that it was rebuilt is therefore not accused of the lives that it cannot know: what they told
-is looked for in the other databases, and what stands nowhere is not proven. Nothing else is forgiven: neither a head,
-nor an acknowledgement, nor an end that was told in a life which the chain does know, and nothing of any node's.
+A coordinator holds no wallet key and decides nothing, so losing its disk breaks no rule. If its log records a
+rebuild before its first start, the messages of unknown earlier boots are checked against the other databases,
+and anything found in none is reported as not proven. Nothing else is excused: no head, acknowledgement or
+result from a boot that the log does know, and nothing from a node.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from cluster.messages.kinds import Kind
 
 
 def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:
-    """The boot ids of a rebuilt coordinator under which it spoke, and of which no database here knows."""
+    """Return the boot ids that a rebuilt coordinator used in messages but that none of its databases records."""
     chains = [chain for chain in run.chains if chain.identity == identity]
     if not any(chain.rebuilt_at is not None for chain in chains):
         return frozenset()
@@ -24,7 +25,7 @@ def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:
 
 
 def send_lost(run: Run, result: Result) -> None:
-    """Name each loss: as a gap where letters of that time are at hand, and else as worth knowing."""
+    """Report each rebuilt coordinator: as a gap if messages from its lost boots exist, otherwise as a note."""
     for chain in run.of_role("coordinator"):
         height = chain.rebuilt_at
         if height is None:

@@ -1,4 +1,4 @@
-"""A machine's chain of records as it stood on the disk, taken apart for an audit."""
+"""A machine's record log as read from disk, parsed for an audit."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ B = TypeVar("B", bound=Body)
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One record with the hashes that stand beside it; nothing of it was checked."""
+    """One stored record with its height and hashes, all unverified."""
 
     height: int
     record: Record
@@ -25,13 +25,13 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class ChainFile:
-    """A database as it was read.
+    """A machine's database as read from disk.
 
     Attributes:
-        rows: in the order of their heights.
-        noted: the head in the note beside it; the start of a chain where there is none.
-        altered: what is wrong with its tables; "" where nothing is.
-        identity: whose it is, by the public part beside it; empty where there is none.
+        rows: the records in height order.
+        noted: the log head in the note beside the database, or the genesis head if there is no note.
+        altered: a description of any difference from the expected schema, or "".
+        identity: the owner's identity key from the public.json beside it, or empty if there is none.
     """
 
     file: str
@@ -43,7 +43,7 @@ class ChainFile:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One record that makes sense."""
+    """A successfully parsed record."""
 
     height: int
     wallet_id: bytes
@@ -52,7 +52,7 @@ class Entry:
 
 @dataclass(slots=True)
 class RecordLog:
-    """A chain whose owner is known."""
+    """A parsed record log whose owner has been identified."""
 
     source: ChainFile
     identity: bytes
@@ -64,28 +64,28 @@ class RecordLog:
 
     @property
     def file(self) -> str:
-        """Where it was read."""
+        """The path that the log was read from."""
         return self.source.file
 
     @property
     def last_ms(self) -> int:
-        """When its newest record was written, by its own clock."""
+        """The time of the newest record by the machine's own clock, or 0 for an empty log."""
         return self.entries[-1].body.at_ms if self.entries else 0
 
     def of(self, kind: type[B]) -> Iterator[tuple[Entry, B]]:
-        """All records of one kind, in order."""
+        """Yield the records of one type, in order."""
         for entry in self.entries:
             if isinstance(entry.body, kind):
                 yield entry, entry.body
 
     @property
     def boots(self) -> frozenset[bytes]:
-        """The boot ids of all its starts."""
+        """The boot ids of all the machine's recorded starts."""
         return frozenset(body.boot_id for _, body in self.of(BootRecord))
 
     @property
     def rebuilt_at(self) -> int | None:
-        """Which record says, before any start, that a coordinator's database was lost and begins anew; None: none."""
+        """The height of the record, before any start, that marks a coordinator as rebuilt after a loss, or None."""
         for entry in self.entries if self.role == "coordinator" else ():
             match entry.body:
                 case RecoveredRecord():
@@ -97,11 +97,11 @@ class RecordLog:
         return None
 
     def succeeds(self, other: RecordLog) -> bool:
-        """Whether this is a rebuilt coordinator's, and the other that of a life before: they share no start."""
+        """Return True if this is a rebuilt coordinator's log and shares no start with `other`, its predecessor."""
         return self.rebuilt_at is not None and not self.boots & other.boots
 
     def begins(self, other: RecordLog) -> bool:
-        """Whether the other goes on where this one ends."""
+        """Return True if this log is a prefix of `other`."""
         mine, theirs = self.source.rows, other.source.rows
         return len(mine) <= len(theirs) and all(
             (a.record, a.hash) == (b.record, b.hash) for a, b in zip(mine, theirs, strict=False)
@@ -109,18 +109,18 @@ class RecordLog:
 
 
 def entries_of(source: ChainFile) -> tuple[tuple[Entry, ...], tuple[tuple[int, str], ...]]:
-    """The records that make sense, and of each other its height and what is wrong."""
-    entries, senseless = [], []
+    """Parse a log's records. Return the valid ones, and the height and error of each invalid one."""
+    entries, invalid = [], []
     for row in source.rows:
         try:
             entries.append(Entry(row.height, row.record.wallet_id, read(row.record)))
         except ValueError as error:
-            senseless.append((row.height, str(error)))
-    return tuple(entries), tuple(senseless)
+            invalid.append((row.height, str(error)))
+    return tuple(entries), tuple(invalid)
 
 
 def heads_of(source: ChainFile) -> dict[bytes, int]:
-    """Every head that this chain ever had, computed anew from the records: hash and height."""
+    """Recompute every log head from the records, and return their heights by hash."""
     head = Head()
     heads = {GENESIS: 0}
     for row in source.rows:

@@ -1,4 +1,4 @@
-"""What an audit found: for each rule how much was checked, what breaks it, and what could not be proven."""
+"""The result of an audit: for each rule, how much was checked, its violations, and what could not be proven."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ RULES = {
     "N5": "every chain holds, and all heads lie on it",
     "N6": "every signature has its approvals",
 }
-"""The rules, and what each proves."""
+"""The statement of each rule, by rule id."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One breach: whose it is (a name of the roster), in which file, at which record, about which request."""
+    """A rule violation: the party's roster name, the file, a description, and the record height and request if
+    known.
+    """
 
     party: str
     file: str
@@ -27,7 +29,7 @@ class Finding:
 
     @property
     def line(self) -> str:
-        """The finding as one line."""
+        """The finding as one line of text."""
         where = self.file if self.height is None else f"{self.file} record {self.height}"
         about = f", request {self.request_id.hex()}" if self.request_id else ""
         return f"{self.party}: {self.text} ({where}{about})"
@@ -35,7 +37,7 @@ class Finding:
 
 @dataclass(slots=True)
 class Result:
-    """What came of one rule; `gaps` say what the files at hand cannot prove, `notes` what is worth knowing."""
+    """The result for one rule. `gaps` lists what the available files cannot prove, and `notes` other observations."""
 
     rule: str
     unit: str
@@ -46,46 +48,46 @@ class Result:
 
     @property
     def outcome(self) -> str:
-        """`violated`, `not proven` or `holds`."""
+        """The rule's outcome: `violated`, `not proven` or `holds`."""
         if self.findings:
             return "violated"
         return "not proven" if self.gaps else "holds"
 
     @property
     def line(self) -> str:
-        """The rule as one line."""
+        """The rule, its outcome and the number of items checked, as one line of text."""
         return f"{self.rule} {RULES[self.rule]}: {self.outcome} ({self.checked:_} {self.unit})"
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """All six rules, in order."""
+    """The results of all six rules, in order."""
 
     results: tuple[Result, ...]
 
     @property
     def violated(self) -> bool:
-        """Whether somebody broke a rule."""
+        """True if any rule was violated."""
         return any(result.findings for result in self.results)
 
     @property
     def proven(self) -> bool:
-        """Whether every rule holds, and nothing was left unproven."""
+        """True if every rule holds, with nothing left unproven."""
         return all(result.outcome == "holds" for result in self.results)
 
     @property
     def findings(self) -> tuple[tuple[str, Finding], ...]:
-        """Every breach with its rule."""
+        """All violations, each with its rule id."""
         return tuple((result.rule, finding) for result in self.results for finding in result.findings)
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """One line a rule, then what was found, what is not proven, and what is worth knowing."""
-        said = [result.line for result in self.results]
+        """The report as text: one line per rule, then the violations, the gaps and the notes."""
+        lines = [result.line for result in self.results]
         for result in self.results:
-            said += [f"{result.rule} violated: {finding.line}" for finding in result.findings]
+            lines += [f"{result.rule} violated: {finding.line}" for finding in result.findings]
         for result in self.results:
-            said += [f"{result.rule} not proven: {gap}" for gap in result.gaps]
+            lines += [f"{result.rule} not proven: {gap}" for gap in result.gaps]
         for result in self.results:
-            said += [f"{result.rule} note: {note}" for note in result.notes]
-        return tuple(said)
+            lines += [f"{result.rule} note: {note}" for note in result.notes]
+        return tuple(lines)

@@ -1,4 +1,4 @@
-"""All six rules over one run."""
+"""The audit's entry point, which applies all six rules."""
 
 from __future__ import annotations
 
@@ -13,6 +13,6 @@ from cluster.audit.spending import every_budget
 
 
 def audit(run: Run) -> Report:
-    """Judge a run by every rule, in order."""
+    """Check a run against every rule and return the report."""
     rules = (every_end, every_record, every_nonce, every_budget, every_head, every_approval)
     return Report(tuple(rule(run) for rule in rules))

@@ -1,4 +1,4 @@
-"""One run as an audit sees it: whose chains these are, which letters passed, which wallets and requests there were."""
+"""The input to an audit: the record logs and their owners, the messages, the wallets and the requests."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ from cluster.wallets.wallet import Wallet
 from policy.profile.profile import Profile
 
 ReadTexts = Callable[[str, str], Profile]
-"""Types a profile's text and its base's (empty: none); ValueError when it does not load."""
+"""Parses a profile's text and its base's text (empty for no base). Raises ValueError if they are invalid."""
 
 
 class Unreadable(ValueError):
-    """The files at hand are not those of one run; the text says which, and what to do."""
+    """The given files cannot be audited as one run. The message names the file and says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
 class SpokenFile:
-    """A transcript as it was read."""
+    """A message transcript and the path that it was read from."""
 
     file: str
     transcript: Transcript
@@ -48,7 +48,7 @@ class SpokenFile:
 
 @dataclass(slots=True)
 class Run:
-    """Everything that the rules go by."""
+    """All the data that the audit rules examine."""
 
     roster: Roster
     chains: tuple[RecordLog, ...]
@@ -62,65 +62,66 @@ class Run:
 
     @classmethod
     def of(cls, chains: Iterable[ChainFile], transcripts: Iterable[SpokenFile], read_texts: ReadTexts) -> Run:
-        """Put the files of one run together; Unreadable when they are not."""
+        """Assemble a run from its databases and transcripts. Raise Unreadable if they do not belong together."""
         sources, spoken = tuple(chains), tuple(transcripts)
         entries = {source.file: entries_of(source) for source in sources}
-        roster = _roster([(file, e.body) for file, (found, _) in entries.items() for e in found])
+        roster = _roster([(file, e.body) for file, (valid, _) in entries.items() for e in valid])
         messages = Messages(roster)
-        for one in spoken:
-            messages.receive(one.file, one.transcript.frames)
+        for transcript in spoken:
+            messages.receive(transcript.file, transcript.transcript.frames)
         boots = dict(messages.boots)
-        for file, (found, _) in entries.items():
-            for entry in found:
+        for file, (valid, _) in entries.items():
+            for entry in valid:
                 for signed in _evidence(entry.body):
                     messages.take(signed, f"{file} record {entry.height}")
                     _boot_of(signed, boots)
         owned = []
         for source in sources:
-            found, senseless = entries[source.file]
-            identity = _owner(source, [e.body for e in found], boots, roster)
+            valid, invalid = entries[source.file]
+            identity = _owner(source, [e.body for e in valid], boots, roster)
             role, name = roster.role_of(identity), roster.name_of(identity)
-            owned.append(RecordLog(source, identity, name, role, found, heads_of(source), senseless))
+            owned.append(RecordLog(source, identity, name, role, valid, heads_of(source), invalid))
         run = cls(roster, tuple(owned), messages, complete_wallets(owned, messages), len(spoken), read_texts)
         run._note_requests()
         return run
 
-    # Who.
+    # Machines.
 
     def of_role(self, *roles: str) -> Iterator[RecordLog]:
-        """The chains of these roles; of two copies of one chain only the longer."""
+        """Yield the record logs of these roles, omitting any that is a prefix of another copy."""
         for chain in self.chains:
             if chain.role in roles and not any(
-                other is not chain and other.identity == chain.identity and self._stands_for(other, chain)
+                other is not chain and other.identity == chain.identity and self._supersedes(other, chain)
                 for other in self.chains
             ):
                 yield chain
 
-    def _stands_for(self, other: RecordLog, chain: RecordLog) -> bool:
+    def _supersedes(self, other: RecordLog, chain: RecordLog) -> bool:
         longer = len(other.entries) > len(chain.entries)
         return chain.begins(other) and (longer or self.chains.index(other) < self.chains.index(chain))
 
     def chains_of(self, identity: bytes) -> tuple[RecordLog, ...]:
-        """The chains of one machine: one, unless it forked."""
+        """Return the record logs of one machine. There is more than one only after a fork or rebuild."""
         return tuple(chain for chain in self.of_role("node", "coordinator") if chain.identity == identity)
 
     def missing(self, role: str) -> tuple[str, ...]:
-        """The names of this role whose database is not here."""
+        """Return the names of the nodes or coordinators whose database was not given."""
         here = {chain.identity for chain in self.chains}
         entries = self.roster.nodes if role == "node" else self.roster.coordinators
         return tuple(entry.name for entry in entries if entry.identity not in here)
 
     @property
     def rebuilt(self) -> bool:
-        """Whether a coordinator's database was lost, and what stood in it is missing here."""
+        """True if a coordinator was rebuilt after losing its database, so that its earlier records may be missing."""
         return any(chain.rebuilt_at is not None for chain in self.chains)
 
-    # What.
+    # Requests.
 
     def subject(self, request_id: bytes, used: tuple[int, int] | None = None) -> Subject | str:
-        """What a request is about, read anew from its client's letter; a text says why there is none.
+        """Parse a request from its client's signed message. Return an error text if it is missing or invalid.
 
-        `used` are the wallet's next indexes as a machine knew them; else the highest of the run.
+        `used` gives the wallet's next address indexes as one machine knew them. The default is the highest in
+        the run.
         """
         signed = self._messages_of.get(request_id)
         if signed is None:
@@ -133,7 +134,7 @@ class Run:
         return self._subjects[key]
 
     def lacks_wallet(self, request_id: bytes) -> bool:
-        """Whether nothing here proves a request's wallet, and a missing or lost file may: no reason to accuse."""
+        """Return True if a request's wallet is unproven but may be in a missing or lost file, so no one is at fault."""
         signed = self._messages_of.get(request_id)
         if signed is None or header_of(signed[0].letter).wallet_id in self.wallets:
             return False
@@ -145,7 +146,8 @@ class Run:
             try:
                 message = open_inner(signed, Kind.REQUEST)
                 wallet = self.wallets.get(message.header.wallet_id)
-                if self.roster.role_of(message.header.sender) not in {"client", "node"}:  # a node's rescue
+                # a node may request a rescue
+                if self.roster.role_of(message.header.sender) not in {"client", "node"}:
                     why = "it is not from a client of the roster, nor a node's rescue"
                 elif wallet is None:
                     why = "its wallet is not proven by any database or transcript here"
@@ -157,14 +159,14 @@ class Run:
 
     def _note_requests(self) -> None:
         for chain in self.chains:
-            for _, kept in chain.of(RequestRecord):
+            for _, record in chain.of(RequestRecord):
                 try:
-                    request_id = header_of(kept.request.letter).request_id
+                    request_id = header_of(record.request.letter).request_id
                 except BadMessage:
                     continue
                 known = self._messages_of.setdefault(request_id, [])
-                if kept.request not in known:
-                    known.append(kept.request)
+                if record.request not in known:
+                    known.append(record.request)
             for entry in chain.entries:
                 if isinstance(entry.body, FinalRecord | SignedRecord | UsedRecord):
                     receive, change = self._used.get(entry.wallet_id, (0, 0))
@@ -176,28 +178,30 @@ class Run:
 
 
 def _roster(bodies: list[tuple[str, Body]]) -> Roster:
-    """The roster on record: one, as nobody can change it; the writer of another would say who counts."""
-    found: dict[bytes, tuple[str, Roster]] = {}
+    """Return the one stored roster. A roster never changes, and a second one would let its author choose the
+    members.
+    """
+    rosters: dict[bytes, tuple[str, Roster]] = {}
     for file, body in bodies:
-        if isinstance(body, RosterRecord) and body.roster not in found:
+        if isinstance(body, RosterRecord) and body.roster not in rosters:
             try:
-                found[body.roster] = (file, decode(body.roster, Roster))
+                rosters[body.roster] = (file, decode(body.roster, Roster))
             except ValueError as error:
-                raise Unreadable(f"{file}: its roster makes no sense ({error})") from None
-    if not found:
-        raise Unreadable("no roster stands in these databases; name those of nodes and coordinators")
-    file, first = next(iter(found.values()))
-    for other_file, roster in found.values():
+                raise Unreadable(f"{file}: the stored roster is invalid ({error})") from None
+    if not rosters:
+        raise Unreadable("these databases contain no roster; give those of nodes and coordinators")
+    file, first = next(iter(rosters.values()))
+    for other_file, roster in rosters.values():
         if roster.cluster_id != first.cluster_id:
-            raise Unreadable(f"{file} and {other_file} are of two clusters; audit one at a time")
+            raise Unreadable(f"{file} and {other_file} belong to two clusters; audit one at a time")
         if roster != first:
-            text = "keep two rosters of one cluster, and at most one is what its people compared"
-            raise Unreadable(f"{file} and {other_file} {text}; leave the false one's database out")
+            text = "hold two rosters of one cluster, and at most one is the roster that its members verified"
+            raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
     return first
 
 
 def _evidence(body: Body) -> tuple[SignedMessage, ...]:
-    """The letters that a record holds."""
+    """Return the signed messages that a record contains."""
     match body:
         case ComplaintRecord(evidence=evidence):
             return evidence
@@ -216,7 +220,7 @@ def _evidence(body: Body) -> tuple[SignedMessage, ...]:
 
 
 def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
-    """A letter says whose a boot id is, if its signature is good."""
+    """Attribute a new boot id to a message's sender, if the signature is valid."""
     try:
         header = header_of(signed.letter)
         if header.boot_id not in boots:
@@ -227,7 +231,7 @@ def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
 
 
 def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]], roster: Roster) -> bytes:
-    """Whose database this is: the signer of letters under its boot ids, else as the public part beside it says."""
+    """Identify a database's owner from the signed messages with its boot ids, or else from its public.json."""
     shown = {
         identity
         for body in bodies
@@ -240,8 +244,8 @@ def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]]
         return stated
     if len(shown) == 1 and not stated:
         return shown.pop()
-    hint = "keep its public.json beside it, or name a transcript of its machine"
+    hint = "keep its public.json beside it, or add a transcript from its machine"
     if shown:
         names = " and ".join(sorted(roster.name_of(identity) for identity in shown))
-        raise Unreadable(f"{source.file}: {names} spoke under its boot ids; {hint}")
-    raise Unreadable(f"{source.file}: nothing says whose database this is; {hint}")
+        raise Unreadable(f"{source.file}: {names} sent messages with this database's boot ids; {hint}")
+    raise Unreadable(f"{source.file}: cannot determine whose database this is; {hint}")

@@ -1,9 +1,9 @@
-"""N4: no more was spent than the policies on record allow, counted anew from the requests themselves.
+"""Rule N4: spending stayed within the stored policies, recomputed from the requests themselves.
 
-Each node by itself: whatever it signed fitted its part of every limit over time in `limits.velocity` of the profile
-that was in force, base and all. And the wallet as a whole: where all nodes state the same limit, what they signed
-together stays within it. Limits of a single tier are not counted here, as no record says which tier decided; and a
-rescue, which no budget stops, only takes room from what comes after it.
+Each node's signed spends must fit its part of every `limits.velocity` rule in the then active profile and its
+bases. Where all nodes set the same limit, their combined spending must fit it too. Per-tier limits are not
+checked, because no record says which tier applied. A rescue is exempt from the limits but counts against later
+spends.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from policy.profile.windows import Velocity
 
 @dataclass(slots=True)
 class _Book:
-    """What one node had signed of each wallet, and by what it went, while its chain is read."""
+    """A node's signed spends and policies per wallet, up to the current point in its record log."""
 
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
     spends: dict[bytes, list[Spend]] = field(default_factory=dict)
@@ -45,7 +45,7 @@ class _Book:
     totals: dict[tuple[bytes, Velocity], RuleTotals] = field(default_factory=dict)
 
     def add(self, wallet_id: bytes, spend: Spend) -> None:
-        """Book the next spend of a wallet."""
+        """Add the wallet's next spend."""
         self.spends.setdefault(wallet_id, []).append(spend)
         self.booked.add((wallet_id, spend.spend_id))
 
@@ -61,7 +61,9 @@ class _Book:
         return list(breaches(rule, self.by_the_hour(wallet_id), part))
 
     def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
-        """What was signed of a wallet; a node's policy time may run ahead of the hour, by which its calendar goes."""
+        """Return a wallet's spends with their times converted from the policy clock to the wall clock, for
+        calendars.
+        """
         spends = self.spends.get(wallet_id, [])
         return (
             [replace(spend, at_ms=spend.at_ms - self.ahead_ms) for spend in spends]
@@ -71,27 +73,27 @@ class _Book:
 
 
 def every_budget(run: Run) -> Result:
-    """Judge N4."""
+    """Check rule N4: spending stayed within the policies' limits."""
     result = Result("N4", "spends signed")
     profiles = _Profiles(run)
     books: dict[bytes, _Book] = {}
     for chain in run.of_role("node"):
         books[chain.identity] = _node(run, chain, profiles, result)
     for wallet in run.wallets.values():
-        _together(wallet, books, profiles, run, result)
+        _check_wallet_limits(wallet, books, profiles, run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
 
 class _Profiles:
-    """The profiles on record, each read once."""
+    """A cache of the stored profiles, so that each is parsed once."""
 
     def __init__(self, run: Run) -> None:
         self._run = run
         self._read: dict[tuple[str, str], Profile | None] = {}
 
     def of(self, kept: PolicyRecord) -> Profile | None:
-        """The profile; None where it no longer loads, so that the digest shows nothing."""
+        """Return the parsed profile of a record, or None if it no longer parses."""
         key = (kept.text, kept.base)
         if key not in self._read:
             try:
@@ -121,48 +123,50 @@ def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _B
                 book.heights[request_id] = height
             case SpentUnheard() as spent:
                 book.unheard.add(spent.txid)
-                book.add(entry.wallet_id, _as_found(spent))
+                book.add(entry.wallet_id, _from_chain(spent))
             case SignedRecord() as kept:
-                _signed(run, chain, entry, kept, book, profiles, result)
-                _saw(book, entry.wallet_id, kept)
+                _check_signed(run, chain, entry, kept, book, profiles, result)
+                _note_used(book, entry.wallet_id, kept)
             case FinalRecord() | UsedRecord() as kept:
-                _saw(book, entry.wallet_id, kept)
+                _note_used(book, entry.wallet_id, kept)
             case _:
                 pass
     return book
 
 
-def _saw(book: _Book, wallet_id: bytes, kept: SignedRecord | FinalRecord | UsedRecord) -> None:
+def _note_used(book: _Book, wallet_id: bytes, record: SignedRecord | FinalRecord | UsedRecord) -> None:
     receive, change = book.used.get(wallet_id, (0, 0))
-    book.used[wallet_id] = (max(receive, kept.next_receive), max(change, kept.next_change))
+    book.used[wallet_id] = (max(receive, record.next_receive), max(change, record.next_change))
 
 
-def _signed(
+def _check_signed(
     run: Run,
     chain: RecordLog,
     entry: Entry,
-    kept: SignedRecord,
+    record: SignedRecord,
     book: _Book,
     profiles: _Profiles,
     result: Result,
 ) -> None:
     spends = book.spends.setdefault(entry.wallet_id, [])
-    if (entry.wallet_id, kept.spend_id) in book.booked:
-        return  # another session of the same spend: it counts once
-    if run.lacks_wallet(kept.request_id):
+    if (entry.wallet_id, record.spend_id) in book.booked:
+        return  # another session of the same spend, which counts once
+    if run.lacks_wallet(record.request_id):
         result.gaps.append(f"{chain.name}: a spend whose wallet no file here proves")
         return
     result.checked += 1
 
     def broken(text: str) -> None:
-        result.findings.append(Finding(chain.name, chain.file, text, entry.height, kept.request_id))
+        result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 
-    if kept.height is not None and kept.height != book.heights.get(kept.request_id, _lock_of(run, kept)):
+    if record.height is not None and record.height != book.heights.get(
+        record.request_id, _lock_of(run, record)
+    ):
         broken("counts another height of the chain than it was judged by")
-    spend = _spend(run, kept, book.used.get(entry.wallet_id, (0, 0)))
+    spend = _spend(run, record, book.used.get(entry.wallet_id, (0, 0)))
     if isinstance(spend, str):
         broken(spend)
-        spend = _as_kept(kept)
+        spend = _from_record(record)
     if spends and spend.at_ms < spends[-1].at_ms:
         broken("its budget's clock ran backwards")
     book.add(entry.wallet_id, spend)
@@ -174,8 +178,8 @@ def _signed(
             "signed with no policy in force" if policy is None else "signed for a wallet that is not proven"
         )
         return
-    if book.yes.get(kept.spend_id) and (_is_rescue(run, kept, profile) or _is_refund(run, kept)):
-        book.rescues.add(kept.spend_id)
+    if book.yes.get(record.spend_id) and (_is_rescue(run, record, profile) or _is_refund(run, record)):
+        book.rescues.add(record.spend_id)
         return
     for layer, rule in _rules(profile):
         start_ms = start_of(rule.window, spend.at_ms - book.ahead_ms)
@@ -183,14 +187,14 @@ def _signed(
             start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
         ):
             broken(f"signed after a recovery, before {rule.window} had passed")
-        part = {key: _part(most, layer, wallet) for key, most in limits(rule).items()}
-        for said in book.breaches(entry.wallet_id, rule, part):
-            broken(f"signed beyond its part of a limit: {said}")
+        part = {key: _part(limit, layer, wallet) for key, limit in limits(rule).items()}
+        for breach in book.breaches(entry.wallet_id, rule, part):
+            broken(f"signed beyond its part of a limit: {breach}")
 
 
-def _is_rescue(run: Run, kept: SignedRecord, profile: Profile) -> bool:
-    """Whether it is what the profile lets a rescue be, which no budget stops once the owner has said yes."""
-    subject = run.subject(kept.request_id)
+def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
+    """Return True if the spend is a rescue that the profile allows, which is exempt once the owner approves."""
+    subject = run.subject(record.request_id)
     rules = [layer.rescue for layer in layers(profile) if layer.rescue is not None]
     return (
         not isinstance(subject, str)
@@ -199,10 +203,10 @@ def _is_rescue(run: Run, kept: SignedRecord, profile: Profile) -> bool:
     )
 
 
-def _is_refund(run: Run, kept: SignedRecord) -> bool:
-    """Whether it only takes coins back out of a swap, which no budget stops either."""
-    subject = run.subject(kept.request_id)
-    return not isinstance(subject, str) and subject.spend.is_refund and not kept.payments
+def _is_refund(run: Run, record: SignedRecord) -> bool:
+    """Return True if the spend only refunds a swap, which is also exempt from the limits."""
+    subject = run.subject(record.request_id)
+    return not isinstance(subject, str) and subject.spend.is_refund and not record.payments
 
 
 def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
@@ -212,7 +216,7 @@ def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
 
 
 def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
-    """The fewest nodes that sign by any way the profile lets go decide the part."""
+    """Return the node's part of a limit, based on the allowed route that needs the fewest nodes."""
     allowed = layer.allowed_leaves
     ways = [
         route.approvals
@@ -222,22 +226,22 @@ def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
     return part_of(limit, layer, t=max(1, min(ways)), n=wallet.charter.n)
 
 
-def _spend(run: Run, kept: SignedRecord, used: tuple[int, int]) -> Spend | str:
-    """The spend as its client signed it; a text where the record says another."""
+def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str:
+    """Rebuild a spend from its client's signed request. Return an error text if the record disagrees with it."""
     for indexes in (None, used):
-        subject = run.subject(kept.request_id, indexes)
+        subject = run.subject(record.request_id, indexes)
         if isinstance(subject, str):
             return f"its request cannot be read: {subject}"
-        for reads_proofs in (True, False):  # release 1 books a swap by its address
-            spend = _as_asked(
-                subject, kept.budget_ms, run.roster.name_of(subject.client), reads_proofs=reads_proofs
+        for reads_proofs in (True, False):  # release 1 recorded a swap under its address
+            spend = _from_request(
+                subject, record.budget_ms, run.roster.name_of(subject.client), reads_proofs=reads_proofs
             )
-            if spend == _as_kept(kept):
+            if spend == _from_record(record):
                 return spend
     return "the record counts another amount, coin or payee than the request that its client signed"
 
 
-def _as_asked(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
+def _from_request(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
     return Spend(
         subject.spend_id,
         at_ms,
@@ -252,31 +256,31 @@ def _as_asked(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: boo
     )
 
 
-def _as_kept(kept: SignedRecord) -> Spend:
+def _from_record(record: SignedRecord) -> Spend:
     return Spend(
-        kept.spend_id,
-        kept.budget_ms,
-        kept.leaving_sats,
-        kept.fee_sats,
-        kept.outpoints,
-        kept.payments,
-        kept.initiator,
+        record.spend_id,
+        record.budget_ms,
+        record.leaving_sats,
+        record.fee_sats,
+        record.outpoints,
+        record.payments,
+        record.initiator,
     )
 
 
-def _as_found(spent: SpentUnheard) -> Spend:
+def _from_chain(spent: SpentUnheard) -> Spend:
     return Spend(
         spent.txid, spent.budget_ms, spent.leaving_sats, spent.fee_sats, spent.outpoints, spent.payments, ""
     )
 
 
-# The wallet as a whole.
+# Wallet-wide limits.
 
 
-def _together(
+def _check_wallet_limits(
     wallet: Wallet, books: dict[bytes, _Book], profiles: _Profiles, run: Run, result: Result
 ) -> None:
-    """Where every node states the same limit from beginning to end, the wallet keeps it, no matter who signed."""
+    """Check the nodes' combined spending against each limit that all of them set for the whole run."""
     members = [member.identity for member in wallet.charter.members]
     if any(identity not in books for identity in members):
         return
@@ -320,21 +324,21 @@ def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]
 
 
 def _common(books: Iterable[_Book], wallet_id: bytes, profiles: _Profiles) -> list[Velocity]:
-    """The limits of the whole wallet that stand in the one profile of every node."""
-    found: list[set[Velocity]] = []
+    """Return the wallet-wide limits that all nodes share, or none if any node ever changed its profile."""
+    per_node: list[set[Velocity]] = []
     for book in books:
-        kept = book.policies.get(wallet_id) or book.policies.get(NO_WALLET)
-        profile = profiles.of(kept) if kept is not None and kept.version == 1 else None
+        record = book.policies.get(wallet_id) or book.policies.get(NO_WALLET)
+        profile = profiles.of(record) if record is not None and record.version == 1 else None
         if profile is None:
             return []
-        found.append({rule for _, rule in _rules(profile) if rule.per is None})
-    return sorted(set.intersection(*found), key=lambda rule: str(rule.plain())) if found else []
+        per_node.append({rule for _, rule in _rules(profile) if rule.per is None})
+    return sorted(set.intersection(*per_node), key=lambda rule: str(rule.plain())) if per_node else []
 
 
 def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int, ...], Spend]]:
-    """Every spend that enough nodes signed to be a transaction, and when each of them counted it.
+    """Return each spend that enough nodes signed to complete it, with the time at which each node counted it.
 
-    A rescue is what all who signed it count as one: a single node's policy, or lie, exempts nothing from the others'.
+    A spend is exempt as a rescue only if all its signers treat it as one, so a single node cannot exempt it.
     """
     times: dict[bytes, list[int]] = {}
     spends: dict[bytes, Spend] = {}
@@ -342,7 +346,7 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     for book in books.values():
         for spend in book.by_the_hour(wallet.wallet_id):
             if spend.spend_id in book.unheard:
-                continue  # others signed it, and answer for it
+                continue  # other nodes signed it, and it is counted for them
             times.setdefault(spend.spend_id, []).append(spend.at_ms)
             spends[spend.spend_id] = spend
             if spend.spend_id not in book.rescues:
@@ -353,7 +357,7 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     ]
 
 
-def _lock_of(run: Run, kept: SignedRecord) -> int | None:
-    """The height that a node without a chain may count: an offline one goes by the spend's lock time."""
-    subject = run.subject(kept.request_id)
+def _lock_of(run: Run, record: SignedRecord) -> int | None:
+    """Return the spend's lock time, which an air-gapped signer may use as the block height, or None."""
+    subject = run.subject(record.request_id)
     return None if isinstance(subject, str) else subject.spend.locktime or None

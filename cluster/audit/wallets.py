@@ -1,4 +1,4 @@
-"""The wallets of a run, proven: recovery data that fits the charter, and every member's acknowledgement of it."""
+"""Reconstructs a run's wallets, verifying their recovery data and every member's acknowledgement."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
 def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[bytes, Wallet]:
-    """Every wallet that these files prove, by id; nothing is believed of one that is not acknowledged by all."""
+    """Return the wallets that these files prove, by id. A wallet that lacks any acknowledgement is omitted."""
     charters: dict[bytes, dict[bytes, None]] = {}
     data: dict[bytes, dict[bytes, None]] = {}
     acks: dict[bytes, dict[tuple[bytes, ...], None]] = {}
     for chain in chains:
-        for entry, kept in chain.of(WalletRecord):
-            charters.setdefault(entry.wallet_id, {})[kept.charter] = None
-            if chain.role != "node":  # a node's is sealed
-                data.setdefault(entry.wallet_id, {})[kept.recovery_data] = None
+        for entry, record in chain.of(WalletRecord):
+            charters.setdefault(entry.wallet_id, {})[record.charter] = None
+            if chain.role != "node":  # a node stores its recovery data sealed
+                data.setdefault(entry.wallet_id, {})[record.recovery_data] = None
         for entry, held in chain.of(WalletHeld):
             charters.setdefault(entry.wallet_id, {})[held.charter] = None
             data.setdefault(entry.wallet_id, {})[held.recovery_data] = None
@@ -35,13 +35,13 @@ def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[by
         wallet_id = spoken.letter.header.wallet_id
         data.setdefault(wallet_id, {})[spoken.letter.body.recovery_data] = None
         acks.setdefault(wallet_id, {})[spoken.letter.body.acks] = None
-    found: dict[bytes, Wallet] = {}
-    for _ in charters:  # a leaf may name a wallet that comes later here
-        for wallet_id in charters.keys() - found.keys():
-            wallet = _proven(charters[wallet_id], data.get(wallet_id, {}), acks.get(wallet_id, {}), found)
+    wallets: dict[bytes, Wallet] = {}
+    for _ in charters:  # repeat, because a leaf may refer to a wallet that is resolved later
+        for wallet_id in charters.keys() - wallets.keys():
+            wallet = _proven(charters[wallet_id], data.get(wallet_id, {}), acks.get(wallet_id, {}), wallets)
             if wallet is not None and wallet.wallet_id == wallet_id:
-                found[wallet_id] = wallet
-    return found
+                wallets[wallet_id] = wallet
+    return wallets
 
 
 def _proven(
@@ -50,12 +50,12 @@ def _proven(
     acks: Iterable[tuple[bytes, ...]],
     others: dict[bytes, Wallet],
 ) -> Wallet | None:
-    for exact in charters:
+    for encoded in charters:
         for recovery_data in data:
             try:
-                wallet = read_wallet(decode(exact, Charter), recovery_data, known_keys(others))
+                wallet = read_wallet(decode(encoded, Charter), recovery_data, known_keys(others))
             except (ValueError, KeygenTrouble):
                 continue
-            if any(wallet.acknowledged(said) for said in acks):
+            if any(wallet.acknowledged(candidate) for candidate in acks):
                 return wallet.with_acks()
     return None

@@ -1,7 +1,7 @@
-"""Upper bounds on what a time window holds, kept as running totals.
+"""Running totals that give upper bounds on the spending in a time window.
 
-`budget_model` walks every spend for each question, which is quadratic over a whole audit. Where these bounds fit a
-limit the walk can find nothing, so the audit skips it. They never produce a finding themselves.
+`budget_model` scans every spend for each query, which is quadratic over a whole audit. If these bounds are
+within a limit, the scan cannot find a breach and is skipped. The bounds never produce a finding themselves.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from cluster.audit.budget_model import Bookings, Coin, Spend, inside, start_of
 from policy.profile.windows import Per, Velocity
 
 _Scope = bytes | str | None
-"""Whose spends count together: a recipient's, an initiator's, or all."""
+"""The key for spends that count together: a recipient's script, an initiator's name, or None for all."""
 
 
 class RuleTotals:

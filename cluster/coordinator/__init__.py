@@ -1,1 +1,1 @@
-"""The machine that carries letters and gathers quorums. It knows no secret and no policy."""
+"""The coordinator, which relays messages and assembles signing quorums. It holds no wallet secret and no policy."""

@@ -1,9 +1,10 @@
-"""Whom the coordinator asks first: the nodes that signed last, while they agree at once; else everybody.
+"""Decides which nodes get a request first: the last signers while they approve promptly, otherwise all.
 
-A node that is not asked saves its judgement, its nonces and their letters until the payment is made; then it hears of
-it. Whatever somebody must say yes to, or may object to while it waits, goes to all: one verdict that is no approval
-is enough. So it does after a quorum that failed, in the first request of each life, and when the whole takes too long:
-a second, or where payments take longer, three times as long as the last. Machines that are busy would get more to do.
+A node that is not asked skips its policy check, nonces and messages, and learns of the payment once it is
+signed. All nodes are asked after any verdict other than an approval, so that owners can approve or object. They
+are also asked after a failed session, for the first request after a restart, and after a timeout. The timeout
+is one second or three times the last payment's duration, whichever is longer, to avoid adding load to busy
+machines.
 """
 
 from __future__ import annotations
@@ -20,48 +21,48 @@ from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 
 PATIENCE_MS = 1_000
-"""How long those who were asked first have at least for the whole signature before the others are asked too."""
+"""The minimum time that the first nodes have to complete the signature before the others are asked."""
 
 MOST_PATIENCE_MS = 5_000
 
 
 class Asking:
-    """For each wallet, and each way to spend it, who signed last."""
+    """Tracks the last signers of each wallet and route, and asks the remaining nodes when needed."""
 
-    def __init__(self, presence: Presence, choice: Choice, voice: SigningReplies) -> None:
+    def __init__(self, presence: Presence, choice: Choice, replies: SigningReplies) -> None:
         self._presence = presence
         self._choice = choice
-        self._voice = voice
-        self._signed: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
+        self._replies = replies
+        self._last_signers: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
         self._patience_ms = PATIENCE_MS
-        self.news = News(voice)
+        self.news = News(replies)
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
-        """Who is asked at once."""
-        last = self._signed.get((wallet.wallet_id, route.name))
+        """Return the nodes to ask first: the last signers if all are available, otherwise every node on the route."""
+        last = self._last_signers.get((wallet.wallet_id, route.name))
         if last is None or not all(self._presence.serves(node, now.monotonic_ms) for node in last):
             return nodes_of(wallet, route)
         return last
 
     def go_on(self, job: Job, turn: Turn) -> None:
-        """Something was heard, or time has passed: ask the others as soon as those who were asked do not agree."""
+        """Propose the request to the remaining nodes if those asked first have not approved promptly."""
         if job.state != State.OPEN:
             return
         if not self._agree(job, turn.now):
-            self._signed.pop(_key(job), None)
+            self._last_signers.pop(_key(job), None)
             self.news.before_asking(job.spared, turn)
             for node in sorted(job.spared):
-                self._voice.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
+                self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
             job.spared = frozenset()
 
     def due_ms(self, job: Job) -> int:
-        """When the others are asked too (on the monotonic clock)."""
+        """Return the monotonic time at which the remaining nodes are asked."""
         return job.begun_at_ms + self._patience_ms
 
     def ended(self, job: Job, final: Final, turn: Turn) -> None:
-        """A request has its transaction: all nodes hear of it, and those who signed are asked first the next time."""
+        """Announce a signed request to all nodes, and note its signers to ask first next time."""
         agreed = self._agree(job, turn.now)
-        if agreed:  # nobody was waited for
+        if agreed:  # only a request with no delays adjusts the timeout
             took_ms = turn.now.monotonic_ms - job.begun_at_ms
             self._patience_ms = min(max(PATIENCE_MS, 3 * took_ms), MOST_PATIENCE_MS)
         signers = tuple(
@@ -72,13 +73,15 @@ class Asking:
         quorums = job.subject.quorums
         is_preferred = quorums is None or frozenset(final.signers) == quorums[0]
         if is_preferred and agreed and set(signers) <= job.verdicts.keys():
-            self._signed[_key(job)] = signers
+            self._last_signers[_key(job)] = signers
         else:
-            self._signed.pop(_key(job), None)
+            self._last_signers.pop(_key(job), None)
         self.news.ended(job, final, turn)
 
     def _agree(self, job: Job, now: Now) -> bool:
-        """Whether all who were asked approved, or may yet, and are enough."""
+        """Return True if the nodes asked so far can form a quorum, and none has failed, timed out or withheld
+        approval.
+        """
         if job.culprits or job.stalled or job.losses or job.doubts:
             return False
         asked = [node for node in job.nodes if node not in job.spared]

@@ -1,4 +1,4 @@
-"""Whose word is missing: for the code that rings at their devices. The coordinator decides nothing by it."""
+"""Reports whose reply is outstanding, for push notifications. The coordinator bases no decision on this."""
 
 from __future__ import annotations
 
@@ -18,35 +18,35 @@ if TYPE_CHECKING:
 __all__ = ["awaited", "said_by_others"]
 
 PEOPLE = frozenset({ASK_PEOPLE, ASK_DISTINCT})
-"""By these codes a node says that it asks people, and not its owner."""
+"""The verdict codes with which a node waits for approvers instead of its owner."""
 
 MOST = 256
-"""So many requests are looked at, the oldest first: it happens every second."""
+"""The maximum number of requests to examine, oldest first, since this runs every second."""
 
 
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
-    """Who is waited for (identity keys), by what waits: a request, a proposed wallet, a change of a policy."""
+    """Map each pending request, proposed wallet and policy change to the identity keys that have yet to reply."""
     persons = frozenset(person.identity for person in coordinator.roster.people)
-    found = dict(coordinator.policies.awaited(now))
-    for making in coordinator.keygen.makings.values():
-        if making.stage == Stage.PROPOSED and making.expires_at_ms > now.wall_ms:
-            members = frozenset(member.identity for member in making.charter.members)
-            found[making.digest] = members - making.consents.keys()
+    pending = dict(coordinator.policies.awaited(now))
+    for keygen in coordinator.keygen.makings.values():
+        if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
+            members = frozenset(member.identity for member in keygen.charter.members)
+            pending[keygen.digest] = members - keygen.consents.keys()
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
         people = persons - coordinator.people.who_said(request_id) if _waits_for_people(job) else frozenset()
-        found[request_id] = frozenset(_silent(job)) | people
-    return found
+        pending[request_id] = frozenset(_silent(job)) | people
+    return pending
 
 
 def said_by_others(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
-    """The other nodes' newest verdicts on what is open for a node, as they signed them."""
+    """Return the other nodes' latest signed verdicts on the open requests that this node has judged."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
 
 
 def _silent(job: Job) -> Iterator[bytes]:
-    """The nodes that have not answered, or ask their owner."""
+    """Yield the nodes that have sent no verdict or are waiting for their owner."""
     for node in job.nodes:
         verdict = job.verdicts[node][0] if node in job.verdicts else None
         if verdict is None or (verdict.decision is Decision.ASK and PEOPLE.isdisjoint(verdict.codes)):
@@ -54,7 +54,7 @@ def _silent(job: Job) -> Iterator[bytes]:
 
 
 def _waits_for_people(job: Job) -> bool:
-    """Whether a node asks people, or gives them time to object."""
+    """Return True if any node is waiting for approvers, or for a delay in which they may object."""
     return any(
         verdict.decision is Decision.WAIT or not PEOPLE.isdisjoint(verdict.codes)
         for verdict, _ in job.verdicts.values()

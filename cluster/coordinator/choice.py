@@ -1,12 +1,12 @@
-"""Whom the coordinator may order: responsive nodes, as in ROAST, and only then those that failed it before.
+"""Chooses the signers of the next session, as in ROAST: responsive nodes first, then those that failed before.
 
-A node that left a session without its answer owes that answer: it is set aside until it gives it, however much else
-it says. A session that comes to nothing therefore sets somebody aside who was not before, and n-t+1 sessions are
-enough while t honest nodes answer. Only where those who owe nothing make no quorum are others tried again, those
-who failed least often first, each later than the last time.
+A node that leaves a session unanswered owes that reply, and is set aside until it sends it, whatever else it
+sends. Each failed session thus sets aside a new node, so n-t+1 sessions suffice while t honest nodes respond.
+Nodes that owe a reply are retried only if the others form no quorum, fewest failures first and with increasing
+backoff.
 
-Two of whom one does not sign with the other are not ordered together while there is a quorum without such a pair.
-Honest nodes make one, so they are found even where each of them doubts several others.
+If one node refuses to sign with another, the two are not combined while a quorum without such a pair exists.
+The honest nodes form such a quorum, so it is found even if each of them distrusts several others.
 """
 
 from __future__ import annotations
@@ -24,35 +24,37 @@ from cluster.roster.roster import Roster
 from policy.quorum import Seat
 
 PATIENCE_MS = 8_000
-"""How long a node has to give its verdict, or nonces, before others are tried that have failed."""
+"""How long to wait for a node's verdict or nonces before retrying nodes that failed earlier."""
 
 PREFERENCE_MS = 1_000
-"""How long a quorum that could sign waits for one that is preferred, whose nodes may still answer."""
+"""How long a ready quorum waits for a preferred one whose nodes may still reply."""
 
 
 class Choice:
-    """Who signs together next."""
+    """Selects the quorum for a request's next signing session."""
 
     def __init__(self, roster: Roster, presence: Presence) -> None:
         self._roster = roster
         self._presence = presence
 
     def tiers(self, job: Job, now: Now) -> Iterator[list[bytes]]:
-        """The nodes that approve and may be ordered, ever more of them: first those who owe nothing."""
+        """Yield growing lists of approving nodes to choose signers from, starting with those that owe no reply."""
         approving = [node for node in job.approving(now) if not self._presence.mismatched(node)]
-        free = [node for node in approving if not job.owes(node) and not _is_mute(job, node, now)]
-        yield free
+        responsive = [
+            node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
+        ]
+        yield responsive
         if len(job.sessions) >= SPARE_SESSIONS or self._awaits_verdict(job, now):
             return
-        others = [node for node in approving if node not in free and job.rested(node, now)]
-        for most in sorted({job.losses.get(node, 0) for node in others}):
-            yield free + [node for node in others if job.losses.get(node, 0) <= most]
+        others = [node for node in approving if node not in responsive and job.rested(node, now)]
+        for max_losses in sorted({job.losses.get(node, 0) for node in others}):
+            yield responsive + [node for node in others if job.losses.get(node, 0) <= max_losses]
 
     def quorum(self, job: Job, nodes: list[bytes], now: Now) -> frozenset[int] | None:
-        """A quorum (participants) whose nodes are among these, the preferred first; None when there is none."""
+        """Return the participant indexes of the most preferred quorum among `nodes`, or None if there is none."""
         apart = job.doubts
         if apart and self._among(job, job.approving(now), apart) is None:
-            apart = set()  # some doubt is a lie, or was settled since
+            apart = set()  # some reported distrust is false or out of date
         return self._among(job, nodes, apart)
 
     def _among(self, job: Job, nodes: list[bytes], apart: set[tuple[bytes, bytes]]) -> frozenset[int] | None:
@@ -64,11 +66,13 @@ class Choice:
             fastest = choose([self._candidate(job, node, apart) for node in nodes], subject.route.least)
             return None if fastest is None else charter.participants(fastest)
         candidates = {charter.participant(node): self._candidate(job, node, apart) for node in nodes}
-        known = {participant: one for participant, one in candidates.items() if participant is not None}
+        known = {
+            participant: candidate for participant, candidate in candidates.items() if participant is not None
+        }
         return choose_exact(known, quorums, subject.route.nodes)
 
     def awaits_better(self, job: Job, chosen: frozenset[int], now: Now) -> bool:
-        """Whether to wait a moment because a quorum that is preferred to this one may still come about."""
+        """Return True if a more preferred quorum than `chosen` may still become ready within PREFERENCE_MS."""
         quorums = job.subject.quorums
         if quorums is None or quorums[0] == chosen:
             return False
@@ -91,7 +95,9 @@ class Choice:
         )
 
     def _awaits_verdict(self, job: Job, now: Now) -> bool:
-        """Whether a node that has failed nothing may be about to approve: nobody else is tried again before."""
+        """Return True if a node with no failures may be about to approve, in which case no failed node is
+        retried yet.
+        """
         if job.lost_at_ms is None or now.monotonic_ms - job.lost_at_ms >= PATIENCE_MS:
             return False
         return any(
@@ -108,7 +114,7 @@ class Choice:
         return Candidate(node, Seat(role, verdict.policy_digest), conditions_of(verdict), doubts)
 
 
-def _is_mute(job: Job, node: bytes, now: Now) -> bool:
-    """Whether it was asked for nonces long ago and has given none: it is not waited for any more."""
+def _nonces_overdue(job: Job, node: bytes, now: Now) -> bool:
+    """Return True if the node has left a nonce request unanswered for PATIENCE_MS."""
     asked_at_ms = job.asked_at_ms.get(node)
     return asked_at_ms is not None and now.monotonic_ms - asked_at_ms >= PATIENCE_MS

@@ -1,6 +1,7 @@
-"""The coordinator: carries letters between clients, people and nodes and gathers quorums. Nobody needs to trust it.
+"""The coordinator, an untrusted relay between clients, approvers and nodes that assembles signing quorums.
 
-A pure machine with three doors, `receive`, `submit` and `tick`; each returns one Step.
+It is a state machine without I/O. Its entry points, such as `receive`, `submit` and `tick`, each return one
+`Step`.
 """
 
 from __future__ import annotations
@@ -59,18 +60,20 @@ _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kin
 _DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
 
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
-"""By these a party whose clock is far behind is known to be there, hears what time it is here, and is told of."""
+"""Kinds accepted even when expired, so that a peer whose clock is far behind is seen, learns our time and is
+reported.
+"""
 
 
 class Carrier(Protocol):
-    """Passes on what others say to each other, whole."""
+    """A handler that relays messages between other parties unchanged."""
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on; the receiver checks who signed it."""
+        """Relay a message unchanged. The recipient verifies its signature."""
 
 
 class Coordinator:
-    """One coordinator of one cluster, over the records of its earlier runs."""
+    """The state machine of one coordinator, restored from its record log."""
 
     def __init__(
         self,
@@ -81,7 +84,7 @@ class Coordinator:
         boot_id: bytes,
         records: RecordLog,
     ) -> None:
-        """Read the records again, in order; raises ValueError when one of them makes no sense."""
+        """Replay the record log. Raise ValueError if a record is invalid."""
         self.roster = roster
         self._roster_digest = roster_digest
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
@@ -107,7 +110,7 @@ class Coordinator:
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies)
-        self._offline = OfflineHandler(packer, self._presence, self.signing, self._carried)
+        self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
         self.complaints = Complaints(roster)
         self.head = Head()
@@ -119,13 +122,13 @@ class Coordinator:
                 self.head = head
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """The first step after a start: remember it, and repeat whatever is open."""
+        """Record this start and resend the messages for all open work."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """A letter arrived from the holder of an identity key; whatever is wrong with it is a complaint."""
+        """Handle a message from the identity key `sender`. An invalid message is recorded as a complaint."""
         turn = self._turn(now, entropy)
         try:
             self._receive(sender, message, signature, turn)
@@ -134,18 +137,18 @@ class Coordinator:
         return self._end(turn)
 
     def submit(self, message: bytes, signature: bytes, sender: bytes, now: Now, entropy: bytes) -> Step:
-        """A client's signed request came by file instead of by wire: the same checks, the same path."""
+        """Handle a client's signed request that arrived as a file, exactly as `receive` would."""
         return self.receive(sender, message, signature, now, entropy)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Time has passed: repeat, pass over, expire."""
+        """Run the timers: resend messages, skip silent nodes and expire requests."""
         return self._end(self._turn(now, entropy))
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Put away what has ended, so that neither memory nor the next start grows with it (`cluster.records`)."""
+        """Archive ended requests in a snapshot, to bound memory use and start-up time (see `cluster.records`)."""
         turn, jobs = self._turn(now, entropy), self.signing.jobs
         jobs.choose(now.wall_ms)
-        if not turn.stored:  # else it is not the moment: a snapshot follows what is on the disk
+        if not turn.stored:  # a snapshot may cover only records that are already on disk
             turn.store(
                 snapshot_of(
                     self._chain.standing(),
@@ -157,10 +160,10 @@ class Coordinator:
             )
         return self._end(turn)
 
-    # Inside.
+    # Internals.
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
-        """What outlives a restart changes here only, by one record: as it is written, and when a start reads it."""
+        """Apply a new or replayed record. Only this method may change state that survives a restart."""
         self.keygen.kept.apply(entry, wallet_id)
         self.signing.jobs.apply(entry, wallet_id)
         self.people.apply(entry)
@@ -196,9 +199,11 @@ class Coordinator:
         if not role:
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         opened = open_message(message, signature, sender)
-        # No coordinator speaks to another: its Hello would be answered, and that answer too, for ever.
+        # Coordinators never message each other: they would answer each other's Hello forever.
         if role == "coordinator" or role not in KINDS[opened.header.kind].senders:
-            raise BadMessage("letter-role", f"a {role} may not send it a {opened.header.kind.name}")
+            raise BadMessage(
+                "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
+            )
         self._verifier.check(opened.header, turn.now.wall_ms)
         started = self._presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
@@ -211,8 +216,10 @@ class Coordinator:
         self._presence.receive_clock(opened, turn.now.wall_ms)
         self._handle(opened, role, turn)
 
-    def _carried(self, message: Message, turn: Turn) -> None:
-        """A letter out of an offline node's answer: it may be days old, and says nothing of who is there."""
+    def _receive_offline(self, message: Message, turn: Turn) -> None:
+        """Handle a message from an air-gapped signer's answer. It may be days old, so it does not mark the node
+        online.
+        """
         self._handle(message, "node", turn)
 
     def _handle(self, message: Message, role: str, turn: Turn) -> None:
@@ -228,7 +235,7 @@ class Coordinator:
         elif kind is Kind.KEYGEN_REQUEST:
             self.keygen.request(message, turn)
         elif kind is Kind.STATUS_QUERY:
-            self._asked(message, turn) if role == "person" else self._query(message, turn)
+            self._approver_query(message, turn) if role == "person" else self._client_query(message, turn)
         elif kind is Kind.PERSON_SAYS:
             self.people.says(message, turn)
         elif kind is Kind.PERSON_RECEIPT:
@@ -246,7 +253,7 @@ class Coordinator:
         elif role == "node":
             self.signing.receive(message, turn)
         else:
-            raise BadMessage("letter-kind", f"the coordinator has no use for a {kind.name}")
+            raise BadMessage("letter-kind", f"unexpected {kind.name} message at the coordinator")
 
     def _hello(self, message: Message, hello: Hello, turn: Turn) -> None:
         sender = message.header.sender
@@ -258,7 +265,7 @@ class Coordinator:
         if mismatch:
             raise BadMessage("version-mismatch", mismatch)
         if hello.roster_digest != self._roster_digest:
-            raise BadMessage("roster-mismatch", "it goes by another roster")
+            raise BadMessage("roster-mismatch", "the sender uses a different roster")
         if was_greeted and self.roster.role_of(sender) == "node":
             self._rebuilding.remind(sender, hello, turn)
 
@@ -273,13 +280,13 @@ class Coordinator:
             wallets=(),
         )
 
-    def _asked(self, message: Message, turn: Turn) -> None:
-        """A person asks: of changes of policies, or of requests and wallets."""
+    def _approver_query(self, message: Message, turn: Turn) -> None:
+        """Answer an approver's query about policy changes, requests or wallets."""
         if not self.policies.query(message, turn):
             self.people.query(message, turn)
 
-    def _query(self, message: Message, turn: Turn) -> None:
-        """A client asks: of the wallets there are, of a request or a wallet in the making, or of the cluster."""
+    def _client_query(self, message: Message, turn: Turn) -> None:
+        """Answer a client's query about the wallets, a request, a key generation or the cluster's status."""
         assert isinstance(message.body, StatusQuery)
         wallets = self.keygen.kept
         if message.body.want == "wallets":
@@ -306,7 +313,7 @@ class Coordinator:
         turn.send(Kind.STATUS, message.header.sender, Status(Told.RUNNING, (), nodes))
 
     def reach(self, node: bytes, now: Now) -> str:
-        """How a node stands, in one word: `online`, `unreachable` or `version-mismatch`."""
+        """Return a node's status: `online`, `unreachable` or `version-mismatch`."""
         if self._presence.mismatched(node):
             return "version-mismatch"
         return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"

@@ -1,6 +1,6 @@
-"""How the coordinator holds a drill: rounds, each of a quorum, until every node that answers has signed.
+"""Runs drills: signing rounds, one quorum at a time, until every responsive node has signed.
 
-In memory only: a drill that is lost with a restart is asked for again.
+Drills are kept in memory only. The client resends a drill that is lost in a restart.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ from cluster.wallets.scheme import Blame
 from cluster.wallets.wallet import Wallet
 
 PATIENCE_MS = 8_000
-"""How long a round waits for nodes to answer, and then for its signers to sign."""
+"""How long a round waits for nonces, and then again for partial signatures."""
 
 MAX_DRILLS = 8
-"""How many drills are kept."""
+"""The maximum number of drills kept in memory."""
 
 
 @dataclass(slots=True)
 class _Drill:
-    """One drill: its round, who answered it, who signs it, and what came of those before."""
+    """The state of one drill: the current round's number, nonces and signers, and the earlier rounds' results."""
 
     wallet: Wallet
     request: Message
@@ -52,17 +52,17 @@ class _Drill:
 
     @property
     def id(self) -> bytes:
-        """What letters call it."""
+        """The drill's id, which is the request id in its messages."""
         return self.request.header.request_id
 
     @property
     def proven(self) -> frozenset[int]:
-        """Who has shown that they sign."""
+        """The participants that have signed in a completed round."""
         return frozenset().union(*(done.participants for done in self.rounds))
 
 
 class DrillHolder:
-    """The drills of one coordinator."""
+    """The part of the coordinator that runs drills."""
 
     def __init__(self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -71,7 +71,7 @@ class DrillHolder:
         self._drills: dict[bytes, _Drill] = {}
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """A client's request, or a node's answer; raises BadMessage when it makes no sense."""
+        """Handle a client's drill request or a node's reply. Raise BadMessage if it is invalid."""
         body = message.body
         if message.header.kind is Kind.DRILL_REQUEST:
             self._request(message, turn)
@@ -80,19 +80,19 @@ class DrillHolder:
         charter = None if drill is None else drill.wallet.charter
         participant = None if charter is None else charter.participant(message.header.sender)
         if drill is None:
-            raise BadMessage("drill-unknown", "no such drill goes on here")
+            raise BadMessage("drill-unknown", "unknown drill")
         if participant is None:
-            raise BadMessage("drill-stranger", "not this node's drill")
+            raise BadMessage("drill-stranger", "the sender is not a member of the drill's wallet")
         if isinstance(body, DrillNonces):
             self._nonces(drill, participant, message, body)
         elif isinstance(body, DrillPsigs):
             self._psigs(drill, participant, body, turn)
-        self._go_on(drill, turn)
+        self._advance(drill, turn)
 
     def tick(self, turn: Turn) -> int | None:
-        """Pass over silent nodes; when to come again."""
+        """Skip nodes that timed out, and return the next wake-up time."""
         for drill in self._drills.values():
-            self._go_on(drill, turn)
+            self._advance(drill, turn)
         open_ = [drill.since_ms + PATIENCE_MS for drill in self._drills.values() if drill.final is None]
         return min(open_, default=None)
 
@@ -100,7 +100,7 @@ class DrillHolder:
         read_request(message, self._roster.cluster_id, turn.now.wall_ms)
         drill = self._drills.get(message.header.request_id)
         if drill is not None:
-            self._tell_client(drill, turn)
+            self._send_result(drill, turn)
             return
         wallet = self._wallets.get(message.header.wallet_id)
         if wallet is None or not wallet.may_sign:
@@ -110,11 +110,11 @@ class DrillHolder:
                 rejected = Status(Told.REJECTED, ("request-wallet",), ())
                 self._send(Kind.STATUS, message.header.sender, rejected, message, turn)
             return
-        if sum(one.final is None for one in self._drills.values()) >= MAX_DRILLS:
+        if sum(other.final is None for other in self._drills.values()) >= MAX_DRILLS:
             self._send(Kind.BUSY, message.header.sender, Busy(10_000), message, turn)
             return
         while len(self._drills) >= MAX_DRILLS:
-            self._drills.pop(next(one.id for one in self._drills.values() if one.final is not None))
+            self._drills.pop(next(other.id for other in self._drills.values() if other.final is not None))
         drill = self._drills[message.header.request_id] = _Drill(wallet, message)
         self._next_round(drill, turn)
 
@@ -126,11 +126,11 @@ class DrillHolder:
             self._end(drill, turn)
             return
         propose = DrillPropose(drill.request.signed, drill.number)
-        for participant in self._asked(drill):
+        for participant in self._remaining(drill):
             identity = drill.wallet.charter.members[participant].identity
             self._send(Kind.DRILL_PROPOSE, identity, propose, drill.request, turn)
 
-    def _asked(self, drill: _Drill) -> list[int]:
+    def _remaining(self, drill: _Drill) -> list[int]:
         return sorted(drill.wallet.routes[""].nodes - drill.failed)
 
     def _nonces(self, drill: _Drill, participant: int, message: Message, body: DrillNonces) -> None:
@@ -153,10 +153,10 @@ class DrillHolder:
             return
         drill.psigs[participant] = body.psigs
         if drill.psigs.keys() == wanted:
-            self._join(drill, turn)
+            self._aggregate(drill, turn)
 
-    def _join(self, drill: _Drill, turn: Turn) -> None:
-        """All signers answered: one signature, or who spoiled it."""
+    def _aggregate(self, drill: _Drill, turn: Turn) -> None:
+        """Aggregate a round's partial signatures, or mark the culprits as failed, and start the next round."""
         task = challenge(drill.wallet, drill.id, drill.number)
         group = drill.wallet.routes[""].group
         try:
@@ -168,8 +168,8 @@ class DrillHolder:
             drill.rounds.append(DrillRound(drill.number, ids, signature))
         self._next_round(drill, turn)
 
-    def _go_on(self, drill: _Drill, turn: Turn) -> None:
-        """Order a round once everybody has answered who can be reached, or patience is over."""
+    def _advance(self, drill: _Drill, turn: Turn) -> None:
+        """Advance a drill once all the remaining nodes have replied or the round has timed out."""
         if drill.final is not None:
             return
         late = turn.now.monotonic_ms - drill.since_ms >= PATIENCE_MS
@@ -178,7 +178,7 @@ class DrillHolder:
                 drill.failed |= {e.participant for e in drill.signers} - drill.psigs.keys()
                 self._next_round(drill, turn)
             return
-        silent = set(self._asked(drill)) - drill.nonces.keys()
+        silent = set(self._remaining(drill)) - drill.nonces.keys()
         if silent and not late:
             return
         drill.failed |= silent
@@ -202,11 +202,11 @@ class DrillHolder:
         failed = tuple(members[i].identity for i in sorted(drill.failed - drill.proven))
         answers = tuple(message.signed for message in drill.answers.values())
         drill.final = DrillFinal(tuple(drill.rounds), answers, failed)
-        self._tell_client(drill, turn)
+        self._send_result(drill, turn)
         for member in members:
             self._send(Kind.DRILL_FINAL, member.identity, drill.final, drill.request, turn)
 
-    def _tell_client(self, drill: _Drill, turn: Turn) -> None:
+    def _send_result(self, drill: _Drill, turn: Turn) -> None:
         if drill.final is not None:
             self._send(Kind.DRILL_FINAL, drill.request.header.sender, drill.final, drill.request, turn)
 

@@ -1,4 +1,4 @@
-"""Whether a request can be signed at all, as far as a coordinator can tell."""
+"""The coordinator's checks that a request is valid and small enough to sign."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 
 BEHIND = frozenset({"input-beyond-gap", "change-beyond-gap", "foreign-input"})
-"""What may be wrong with this coordinator and not with a request: it has not heard which addresses were used."""
+"""Codes that may mean only that the coordinator's used address indexes are out of date, not that the request is bad."""
 
-_ENTRY_BYTES = KINDS[Kind.VERDICT].cap + 1024  # a verdict, and what is in a Nonces letter beside the nonces
+_ENTRY_BYTES = KINDS[Kind.VERDICT].cap + 1024  # a verdict, plus the overhead of a Nonces message
 _HEADER_BYTES = 1024
 
 COIN_BYTES = 80
-"""No input of a PSBT has less, with its outpoint, amount and script."""
+"""A lower bound on the size of a PSBT input, with its outpoint, amount and script."""
 
 
 def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:
-    """Whether a letter that its signing takes would be over its cap: the order, or what goes to the last signer."""
+    """Return True if the order, or the partial signatures for a cosigner, would exceed its message size limit."""
     members, outsiders = wallet.charter.n, len(route.outsiders)
     order = members * (_ENTRY_BYTES + 68 * inputs)
     parts = (members + outsiders) * (32 + (68 + 34) * inputs) if outsiders else 0
@@ -28,7 +28,7 @@ def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:
 
 
 def fault_of(wallet: Wallet, message: Message) -> str:
-    """Why a request cannot be signed here, as a code; "" when it can."""
+    """Return the error code for a request that cannot be signed, or "" if it can."""
     try:
         subject = understand(wallet, message)
     except BadRequest as bad:

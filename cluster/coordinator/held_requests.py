@@ -1,4 +1,4 @@
-"""Requests that nodes give back to a coordinator which has lost them, or is new, and how they ended."""
+"""Restores requests and their outcomes from the nodes, for a coordinator that is new or lost its database."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 MAX_TOLD = 64
-"""How many letters of what it holds of one request a node is listened to; an honest one says half as many at once."""
+"""The maximum number of restore messages per node and request. An honest node sends half as many at once."""
 
 
 class HeldRequests:
-    """Takes requests from nodes, and what became of them; it believes only what proves itself."""
+    """Accepts requests and their outcomes from nodes, after verifying their signatures."""
 
     def __init__(
         self, roster: Roster, wallets: Mapping[bytes, Wallet], jobs: Jobs, sessions: Sessions
@@ -31,43 +31,46 @@ class HeldRequests:
         self._sessions = sessions
 
     def request(self, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
-        """A node has a request that is not here: taken as if its client had brought it, and answered to nobody."""
+        """Store a request that a node holds as if its client had sent it, without replying to the client."""
         inner = open_inner(request, Kind.REQUEST)
         header = inner.header
         enrolled = self._roster.client(header.sender) is not None
         if not enrolled or (header.cluster_id, header.request_id) != (self._roster.cluster_id, request_id):
-            raise BadMessage("held-request", "no enrolled client signed a request of this id")
+            raise BadMessage(
+                "held-request", "the request was not signed by an enrolled client, or has another id"
+            )
         wallet = self._wallets.get(header.wallet_id)
         is_late = header.expires_at_ms < turn.now.wall_ms
         if wallet is None or not wallet.may_sign or self._jobs.knows(request_id) or is_late:
             return
-        # If it makes no sense its client made it so, or its addresses are not known here yet: it is offered again.
+        # A rejected request is either invalid or uses addresses not yet known here. The node will offer it
+        # again.
         if self._jobs.room_for(header.sender, turn.now.wall_ms) and not fault_of(wallet, inner):
             turn.store(RequestRecord(turn.now.wall_ms, request), header.wallet_id)
 
     def parts(self, message: Message, parts: HeldParts, turn: Turn) -> None:
-        """A node signed in a session that outsiders end: when all its nodes say so, that is how the request stands."""
+        """Accept a node's partial signatures from a session that awaits a cosigner. All its nodes' parts restore it."""
         job = self._job_of(message)
         if job is not None and job.state == State.OPEN:
             self._sessions.held_parts(job, message, parts, turn)
 
     def final(self, message: Message, final: HeldFinal, turn: Turn) -> None:
-        """A node knows how a request ended: believed when it finishes the transaction."""
+        """Accept a request's final signatures from a node, if they finalise the transaction."""
         job = self._job_of(message)
         if job is not None and job.state != State.FINAL:
             self._sessions.held_final(job, final, turn)
 
     def _job_of(self, message: Message) -> Job | None:
-        """The request that a member's letter is about, if it is kept whole here; BadMessage from anybody else.
+        """Return the job that a message refers to, or None. Raise BadMessage for a non-member or past MAX_TOLD.
 
-        Each letter of this sort is work, most of all for a tree with many inputs.
+        These messages are costly to verify, especially for a quorum tree with many inputs.
         """
         job, node = self._jobs.whole.get(message.header.request_id), message.header.sender
         if job is None:
             return None
         if job.subject.wallet.charter.participant(node) is None:
-            raise BadMessage("request-stranger", "not this node's request")
+            raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         job.told[node] = job.told.get(node, 0) + 1
         if job.told[node] > MAX_TOLD:
-            raise BadMessage("held-often", "it has said enough of this request")
+            raise BadMessage("held-often", "too many restore messages for this request")
         return job

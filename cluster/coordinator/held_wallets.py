@@ -1,4 +1,4 @@
-"""Wallets that nodes give back to a coordinator which has lost them: taken once their members stand by them."""
+"""Restores wallets from the nodes to a coordinator that lost them, once their members have acknowledged them."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from cluster.wallets.used import vouched_indexes
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_DOUBTED = 64
-"""How many wallets that nobody vouched for yet are kept in memory, of each node that brought them."""
+"""The maximum number of unacknowledged wallets kept in memory for each node that offered them."""
 
 
 @dataclass(slots=True)
-class _Doubted:
-    """A wallet that nodes gave back without any proof, and who stands by it."""
+class _Unproven:
+    """A wallet that nodes offered without proof, and the acknowledgements collected for it so far."""
 
     held: HeldWallet
     wallet: Wallet
@@ -39,84 +39,87 @@ class _Doubted:
 
 
 class HeldWallets:
-    """Takes wallets from nodes, and what they say of used addresses."""
+    """Accepts wallets and used address indexes from nodes."""
 
     def __init__(self, roster: Roster, makings: Keygens) -> None:
         self._roster = roster
-        self._makings = makings
+        self._keygens = makings
         self._used: dict[bytes, dict[bytes, HeldWalletId]] = {}
-        self._doubted: dict[tuple[bytes, bytes], _Doubted] = {}
+        self._unproven: dict[tuple[bytes, bytes], _Unproven] = {}
 
     def lacks(self, wallet_id: bytes) -> bool:
-        """Whether no such wallet is finished here: what was only proposed under its id may be another."""
-        known = self._makings.wallets.get(wallet_id)
+        """Return True if no finished wallet has this id. A mere proposal with the id may be a different wallet."""
+        known = self._keygens.wallets.get(wallet_id)
         return known is None or not known.may_sign
 
     def take(self, node: bytes, held: HeldWallet, turn: Turn) -> None:
-        """Take a wallet that is not here yet from a node; BadMessage says why it proves nothing."""
-        if len(self._makings.all) >= MAX_MAKINGS:
-            raise BadMessage("held-wallet", "there are too many wallets here")
+        """Accept a missing wallet from a node. Raise BadMessage if it fails verification."""
+        if len(self._keygens.all) >= MAX_MAKINGS:
+            raise BadMessage("held-wallet", "the coordinator has too many wallets")
         try:
             charter = decode(held.charter, Charter)
             check_charter(charter, self._roster)
-            wallet = read_wallet(charter, held.recovery_data, known_keys(self._makings.wallets))
+            wallet = read_wallet(charter, held.recovery_data, known_keys(self._keygens.wallets))
         except (ValueError, RosterError, KeygenTrouble):
-            raise BadMessage("held-wallet", "it is no wallet of this cluster") from None
-        known = self._makings.wallets.get(charter.wallet_id)
+            raise BadMessage("held-wallet", "not a valid wallet of this cluster") from None
+        known = self._keygens.wallets.get(charter.wallet_id)
         if known is not None and (known.may_sign or not held.acks):
             return
         if held.acks and not wallet.acknowledged(held.acks):
-            raise BadMessage("held-wallet", "its members have not acknowledged it")
+            raise BadMessage("held-wallet", "the wallet's members have not acknowledged it")
         if held.request and not self._was_proposed(held):
-            raise BadMessage("held-wallet", "no client proposed it")
+            raise BadMessage("held-wallet", "no enrolled client proposed the wallet")
         if not held.acks and not held.request:
-            self._doubt(node, held, wallet)
+            self._hold_unproven(node, held, wallet)
             return
-        self._keep(held, wallet, (), turn)
+        self._store(held, wallet, (), turn)
 
-    def _doubt(self, node: bytes, held: HeldWallet, wallet: Wallet) -> None:
-        """A rebuilt node may know neither who proposed it nor who acknowledged it: the members say so anew.
+    def _hold_unproven(self, node: bytes, held: HeldWallet, wallet: Wallet) -> None:
+        """Hold a wallet with no proposal or acks, as from a restored node, until its members acknowledge it
+        again.
 
-        A node that hands in false recovery data, first or without end, does not stand in the way of the true.
+        Each offer is tracked separately, so a node that sends false recovery data cannot block the true data.
         """
         offer = digest(held.charter), digest(held.recovery_data)
-        self._doubted[offer] = self._doubted.pop(offer, _Doubted(held, wallet))
-        self._doubted[offer].brought_by.add(node)
-        brought = [one for one, doubted in self._doubted.items() if node in doubted.brought_by]
+        self._unproven[offer] = self._unproven.pop(offer, _Unproven(held, wallet))
+        self._unproven[offer].brought_by.add(node)
+        brought = [key for key, unproven in self._unproven.items() if node in unproven.brought_by]
         for old in brought[:-MAX_DOUBTED]:
-            self._doubted[old].brought_by.discard(node)
-            if not self._doubted[old].brought_by:
-                del self._doubted[old]
+            self._unproven[old].brought_by.discard(node)
+            if not self._unproven[old].brought_by:
+                del self._unproven[old]
 
     def acknowledged(self, message: Message, ack: bytes, turn: Turn) -> None:
-        """A member stands by a wallet that nobody vouched for: once as many do as sign, at least one is honest."""
+        """Count a member's acknowledgement of an unproven wallet. With t of them, at least one is from an
+        honest node.
+        """
         charter = message.header.request_id
-        offers = {offer: one for offer, one in self._doubted.items() if offer[0] == charter}
+        offers = {offer: unproven for offer, unproven in self._unproven.items() if offer[0] == charter}
         if not offers:
-            raise BadMessage("keygen-unknown", "no such wallet was proposed here")
-        for offer, doubted in offers.items():
-            participant = doubted.wallet.charter.participant(message.header.sender)
-            if participant is not None and doubted.wallet.acknowledged_by(participant, ack):
-                doubted.acks[participant] = ack
-                self._settle(offer, doubted, turn)
+            raise BadMessage("keygen-unknown", "no such wallet was proposed to this coordinator")
+        for offer, candidate in offers.items():
+            participant = candidate.wallet.charter.participant(message.header.sender)
+            if participant is not None and candidate.wallet.acknowledged_by(participant, ack):
+                candidate.acks[participant] = ack
+                self._settle(offer, candidate, turn)
                 return
         raise BadMessage("keygen-ack", "the acknowledgement is not for this recovery data")
 
-    def _settle(self, offer: tuple[bytes, bytes], doubted: _Doubted, turn: Turn) -> None:
-        """Keep it once enough members stand by it."""
+    def _settle(self, offer: tuple[bytes, bytes], doubted: _Unproven, turn: Turn) -> None:
+        """Store the wallet once enough members have acknowledged it."""
         wallet, acks = doubted.wallet, doubted.acks
         if len(acks) < min(wallet.charter.t, wallet.charter.n):
             return
-        del self._doubted[offer]
+        del self._unproven[offer]
         if not self.lacks(wallet.wallet_id):
             return
         if len(acks) == wallet.charter.n:
-            self._keep(replace(doubted.held, acks=tuple(acks[i] for i in sorted(acks))), wallet, (), turn)
+            self._store(replace(doubted.held, acks=tuple(acks[i] for i in sorted(acks))), wallet, (), turn)
         else:
-            self._keep(doubted.held, wallet, tuple(acks.values()), turn)
+            self._store(doubted.held, wallet, tuple(acks.values()), turn)
 
-    def _keep(self, held: HeldWallet, wallet: Wallet, acks: tuple[bytes, ...], turn: Turn) -> None:
-        """It is a wallet of this cluster, as all its members say, or these."""
+    def _store(self, held: HeldWallet, wallet: Wallet, acks: tuple[bytes, ...], turn: Turn) -> None:
+        """Store a verified wallet with its acknowledgements, and fail any other proposal with its id."""
         charter, now_ms = wallet.charter, turn.now.wall_ms
         entries: list[Body] = [
             KeygenFailed(now_ms, other.digest, other.session_id, "keygen-other")
@@ -130,12 +133,14 @@ class HeldWallets:
         self._catch_up(wallet, turn)
 
     def _others(self, charter: Charter) -> list[Keygen]:
-        """What was proposed under the id of a wallet that is another: a stolen client chooses any."""
-        same_id = (one for one in self._makings.all.values() if one.charter.wallet_id == charter.wallet_id)
-        return [one for one in same_id if one.charter != charter and one.stage != Stage.FAILED]
+        """Return the other proposals that use this wallet's id, which a compromised client can choose freely."""
+        same_id = (
+            keygen for keygen in self._keygens.all.values() if keygen.charter.wallet_id == charter.wallet_id
+        )
+        return [keygen for keygen in same_id if keygen.charter != charter and keygen.stage != Stage.FAILED]
 
     def _was_proposed(self, held: HeldWallet) -> bool:
-        """Whether an enrolled client signed that it wants exactly this charter."""
+        """Return True if an enrolled client signed a proposal of exactly this charter."""
         for signed in held.request:
             message = open_inner(signed, Kind.KEYGEN_REQUEST)
             assert isinstance(message.body, KeygenRequest)
@@ -144,15 +149,15 @@ class HeldWallets:
         return False
 
     def receive_used(self, node: bytes, held: tuple[HeldWalletId, ...], turn: Turn) -> None:
-        """A node says which addresses it has seen used; so many as t nodes say are, count."""
-        self._used[node] = {one.wallet_id: one for one in held}
-        for one in held:
-            wallet = self._makings.wallets.get(one.wallet_id)
+        """Store a node's report of used address indexes. An index counts once t nodes have reported it."""
+        self._used[node] = {report.wallet_id: report for report in held}
+        for report in held:
+            wallet = self._keygens.wallets.get(report.wallet_id)
             if wallet is not None:
                 self._catch_up(wallet, turn)
 
     def _catch_up(self, wallet: Wallet, turn: Turn) -> None:
-        """Count the addresses as used that enough of its members say are."""
-        known, used = self._makings.wallets[wallet.wallet_id], vouched_indexes(wallet.charter, self._used)
+        """Advance the wallet's used address indexes to those that enough members report."""
+        known, used = self._keygens.wallets[wallet.wallet_id], vouched_indexes(wallet.charter, self._used)
         if used is not None and known.having_used(*used) is not known:
             turn.store(UsedRecord(turn.now.wall_ms, *used), wallet.wallet_id)

@@ -1,6 +1,6 @@
-"""One request as a coordinator sees it: what its nodes said, the sessions it came to, and who may sign now.
+"""The coordinator's state for one request: the nodes' verdicts and nonces, its sessions, and who may sign.
 
-What nodes said of it is only in memory: after a restart it is asked for again.
+The nodes' replies are kept in memory only, and are requested again after a restart.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
 NONCE_MARGIN_MS = 15_000
-"""Nonces with less than this left are not worth an order."""
+"""Nonces and verdicts that expire within this time are not used in an order."""
 
 RETRY_MS = 2_000
-"""How long a node rests that failed two sessions before it is tried again; each further one doubles it."""
+"""The backoff before a node is retried after its second failed session. It doubles with each further failure."""
 
 LONGEST_REST_MS = 10 * 60_000
-"""It never rests longer than this."""
+"""The maximum backoff for a node that failed sessions."""
 
 NONCES_FOLLOW_MS = 1_000
-"""A node says its nonces right after an approval: so long they are not asked for."""
+"""A node sends nonces right after its approval, so they are not requested for this long."""
 
 
 class State(StrEnum):
-    """How far a request is; letters and the owner's commands say it in these words."""
+    """The state of a request. The values appear in messages and command output."""
 
     OPEN = "open"
     COSIGNING = "cosigning"
@@ -49,17 +49,17 @@ class State(StrEnum):
 
 
 def nodes_of(wallet: Wallet, route: Route) -> tuple[bytes, ...]:
-    """The nodes that can sign in this way, in the charter's order."""
+    """Return the identity keys of the nodes on a route, in charter order."""
     return tuple(m.identity for i, m in enumerate(wallet.charter.members) if i in route.nodes)
 
 
 Answered = tuple[tuple[bytes, ...], SignedMessage]
-"""A node's partial signatures in a session, and the letter in which it signed them."""
+"""A node's partial signatures in a session, and the signed message that carried them."""
 
 
 @dataclass(slots=True)
 class Session:
-    """One order and what came back."""
+    """One signing session: its order and the partial signatures received so far."""
 
     session_id: bytes
     members: tuple[bytes, ...]
@@ -71,13 +71,13 @@ class Session:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all its nodes have answered, so that it has ended in one way or another."""
+        """True if every node in the session has sent its partial signatures."""
         return len(self.psigs) == len(self.members)
 
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """A node left this session without its answer; from when on, in need, it may be ordered again all the same."""
+    """A session that a node left unanswered, and the time from which the node may be retried if it is needed."""
 
     session_id: bytes
     rests_until_ms: int
@@ -85,7 +85,7 @@ class Debt:
 
 @dataclass(slots=True)
 class Job:
-    """One request as the coordinator sees it."""
+    """The coordinator's state for one signing request."""
 
     subject: Subject
     request: SignedMessage
@@ -119,39 +119,39 @@ class Job:
 
     @property
     def wallet_id(self) -> bytes:
-        """The id of its wallet."""
+        """The id of the request's wallet."""
         return self.subject.wallet.wallet_id
 
     @property
     def request_id(self) -> bytes:
-        """What letters call it."""
+        """The id of the request."""
         return self.subject.request_id
 
     def waits(self, now: Now) -> bool:
-        """Whether the rest of an older session may still come, so that none is ordered beside it."""
+        """Return True while an earlier session may still be restored from the nodes, so that no new one may start."""
         return self.holds_until_ms is not None and now.monotonic_ms < self.holds_until_ms
 
     @property
     def current(self) -> Session | None:
-        """The session that is waiting for partial signatures, if one is."""
+        """The session that is waiting for partial signatures, or None."""
         return self.sessions[-1] if self.sessions and self.sessions[-1].open else None
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
-        """The nodes that can take part, in the charter's order."""
+        """The identity keys of the nodes that can sign this request, in charter order."""
         return nodes_of(self.subject.wallet, self.subject.route)
 
     def stale(self, node: bytes, now: Now) -> bool:
-        """Whether what a node said of it is about to run out."""
+        """Return True if the node's verdict is about to expire."""
         return node in self.verdicts and self.verdicts[node][0].expires_at_ms <= now.wall_ms + NONCE_MARGIN_MS
 
     def wants_verdict(self, node: bytes, now: Now) -> bool:
-        """Whether a node is to be asked: it has said nothing, or what it said may no longer be what it thinks."""
+        """Return True if the node should be asked, because its verdict is missing, expiring or due for a refresh."""
         is_due = node in self.ask_again_at_ms and self.ask_again_at_ms[node] <= now.monotonic_ms
         return node not in self.spared and (node not in self.verdicts or self.stale(node, now) or is_due)
 
     def approving(self, now: Now) -> list[bytes]:
-        """Who approves now, and may be asked to sign."""
+        """Return the nodes with a current approval that have neither misbehaved nor stalled."""
         return [
             node
             for node, (verdict, _) in self.verdicts.items()
@@ -161,19 +161,19 @@ class Job:
             and not self.stale(node, now)
         ]
 
-    # Who owes an answer.
+    # Nodes that owe a reply.
 
     def owes(self, node: bytes) -> bool:
-        """Whether a node left a session without its answer, and has not given it since."""
+        """Return True if the node left a session unanswered and has not answered it since."""
         return node in self.debts
 
     def rested(self, node: bytes, now: Now) -> bool:
-        """Whether a node may be tried again although it owes an answer."""
+        """Return True if the node owes no reply or its backoff has ended."""
         debt = self.debts.get(node)
         return debt is None or debt.rests_until_ms <= now.monotonic_ms
 
     def lose(self, node: bytes, session_id: bytes, now: Now) -> None:
-        """A session was given up because of this node."""
+        """Note that this node caused a session to be abandoned, and start its backoff."""
         count = self.losses[node] = self.losses.get(node, 0) + 1
         rest_ms = RETRY_MS * 2 ** (count - 2) if count > 1 else 0
         until_ms = now.monotonic_ms + min(rest_ms, LONGEST_REST_MS)
@@ -181,23 +181,23 @@ class Job:
         self.lost_at_ms = now.monotonic_ms
 
     def settle(self, node: bytes, session_id: bytes) -> None:
-        """A node gave the answer that it owed."""
+        """Clear the node's debt if it was for this session."""
         if node in self.debts and self.debts[node].session_id == session_id:
             del self.debts[node]
 
-    # Who may sign now.
+    # Nodes that are ready to sign.
 
     def has_nonces(self, node: bytes, now: Now) -> bool:
-        """Whether a node gave nonces that are worth an order."""
+        """Return True if the node has sent nonces that stay valid long enough for an order."""
         return node in self.nonces and self.nonces[node][0].expires_at_ms > now.wall_ms + NONCE_MARGIN_MS
 
     def nonces_follow(self, node: bytes, now: Now) -> bool:
-        """Whether its nonces are on the way, so that they need not be asked for."""
+        """Return True if the node approved so recently that its nonces should arrive without a request."""
         approved_at_ms = self.approved_at_ms.get(node)
         return approved_at_ms is not None and now.monotonic_ms - approved_at_ms < NONCES_FOLLOW_MS
 
     def state_now(self, now: Now) -> str:
-        """How it stands, in one word, for its client."""
+        """Return the state to report to the client. An open request is signing, asking, waiting or gathering."""
         if self.state != State.OPEN:
             return self.state
         if self.current is not None:

@@ -1,11 +1,11 @@
-"""The requests of a coordinator, one job each, and what records say of them.
+"""The coordinator's store of signing requests, with one job each, rebuilt from the record log.
 
-Life of a request: `open`, perhaps `cosigning` (a co-signer is to sign last), then `final` (a verified
-transaction), or `refused` (no quorum is left), `expired` or `closed`. What has ended is kept as a trace
-(`cluster.requests.request_store`).
+A request starts `open`, may become `cosigning` (waiting for a cosigner to sign last), and ends as `final` (a
+verified transaction), `refused` (no quorum remains), `expired` or `closed`. An ended request is reduced to a
+trace (see `cluster.requests.request_store`).
 
-A request is proposed before it is read here, and read at the next event, while the nodes read it: so until then it is
-`unread`. One that turns out to be senseless leaves no more than a record.
+A request is proposed to the nodes first and parsed at the next event, in parallel with them. Until then it is
+`unread`. If it turns out to be invalid, only its records remain.
 """
 
 from __future__ import annotations
@@ -32,19 +32,20 @@ from cluster.requests.subject import understand
 from cluster.wallets.wallet import Wallet
 
 MAX_OPEN = 4_000
-"""How many requests may be open at once; one more is answered Busy."""
+"""The maximum number of open requests. Further ones are answered with `Busy`."""
 
 SENSELESS = "rejected"
-"""The code of the record that ends a request which was stored and makes no sense: as if it had never come."""
+"""The code that closes a request that was stored but failed to parse. It is then treated as never received."""
 
-_STATES = {"refused": State.REFUSED, "request-expired": State.EXPIRED}  # by the code of a closed request
+_STATES = {"refused": State.REFUSED, "request-expired": State.EXPIRED}  # keyed by the request's closing code
 
 
 @dataclass(slots=True)
 class JobTrace(Trace):
-    """What is left of a job, how it ended; or one that is stored and not read yet, then with its `request`.
+    """The outcome of an ended request or, if `request` is set, a request that is stored but not yet parsed.
 
-    `next_indexes` are those of its wallet when it came: what counted as the wallet's own then does so for good.
+    `next_indexes` are the wallet's used indexes on arrival, so that the same outputs always count as the
+    wallet's own.
     """
 
     request: SignedMessage | None = None
@@ -54,25 +55,29 @@ class JobTrace(Trace):
 
 
 class Jobs(RequestStore[Job, JobTrace]):
-    """The requests of one coordinator."""
+    """All of a coordinator's signing requests."""
 
     def __init__(self, wallets: Mapping[bytes, Wallet], chain: RecordLog) -> None:
         super().__init__(_trace, chain)
         self._wallets = wallets
         self.unread: dict[bytes, JobTrace] = {}
-        self._senseless_at_ms: dict[bytes, int] = {}
-        self._senseless: dict[bytes, bytes] = {}
+        self._invalid_at_ms: dict[bytes, int] = {}
+        self._last_invalid: dict[bytes, bytes] = {}
 
     def open(self) -> list[Job]:
-        """Those that have not ended, oldest first."""
+        """Return the open jobs, oldest first."""
         return [job for job in self.whole.values() if job.state == State.OPEN]
 
     def room_for(self, client: bytes, wall_ms: int) -> bool:
-        """Whether there is room for one more request of a client."""
+        """Return True if the global limit and the client's quota allow one more request."""
         return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms)
 
     def given_before(self, job: Job) -> tuple[SignerPart, ...]:
-        """What its client got for the same spend with the same nonces of outsiders: they never serve a second file."""
+        """Return the partial signatures already issued to this client for the same spend and cosigner nonces,
+        if any.
+
+        A cosigner's nonces must never be used with a second set of partial signatures.
+        """
         for other in self.waiting(job):
             quorum = frozenset(part.participant for part in other.parts)
             outside = other.subject.offers.signers.get(quorum)
@@ -82,35 +87,35 @@ class Jobs(RequestStore[Job, JobTrace]):
         return ()
 
     def waiting(self, job: Job) -> list[Job]:
-        """Other requests for the same spend, which outsiders are to sign last."""
+        """Return the other requests for the same spend that are waiting for a cosigner."""
         return [
-            one
-            for one in self.whole.values()
-            if one is not job
-            and one.state == State.COSIGNING
-            and one.subject.spend_id == job.subject.spend_id
+            other
+            for other in self.whole.values()
+            if other is not job
+            and other.state == State.COSIGNING
+            and other.subject.spend_id == job.subject.spend_id
         ]
 
     def knows(self, request_id: bytes) -> bool:
-        """Whether this request is, or was, here."""
+        """Return True if this request is open, unread, ended or archived."""
         return request_id in self.whole or request_id in self.unread or self.trace(request_id) is not None
 
     def knows_whole(self, request_id: bytes) -> bool:
-        """Whether it is in memory."""
+        """Return True if this request is in memory, whether open, unread or ended."""
         return request_id in self.whole or request_id in self.unread or request_id in self.ended
 
-    # What only the disk still knows: a party that needs a finished transaction is given it from there, or by a node.
+    # Archived requests. Their transactions are served from disk, or by a node.
 
     def _another(self) -> Jobs:
         return Jobs(self._wallets, self.chain)
 
     def choose(self, wall_ms: int) -> None:
-        """Find the ended requests that the next snapshot puts away."""
+        """Select the ended requests that the next snapshot archives."""
         since_ms = wall_ms - self.kept_ms
-        self.chosen = frozenset(i for i, one in self.ended.items() if one.expires_at_ms < since_ms)
+        self.chosen = frozenset(i for i, trace in self.ended.items() if trace.expires_at_ms < since_ms)
 
     def needs(self, entry: Body) -> bool:
-        """Whether a start must read a record, once those that were chosen are put away."""
+        """Return True if a restart must still replay this record after the selected requests are archived."""
         match entry:
             case RequestRecord(request=word) | PersonSaidRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -120,18 +125,20 @@ class Jobs(RequestStore[Job, JobTrace]):
                 return False
             case _:
                 return True
-        return request_id in self.unread or request_id in self._senseless.values() or self.keeps(request_id)
+        return (
+            request_id in self.unread or request_id in self._last_invalid.values() or self.keeps(request_id)
+        )
 
-    # What is stored first and read afterwards.
+    # Requests that are stored before they are parsed.
 
     def trusts(self, client: bytes, wall_ms: int) -> bool:
-        """Whether a client's requests are stored unread: within an hour of a senseless one they would fill the disk."""
-        senseless_at_ms = self._senseless_at_ms.get(client)
-        return senseless_at_ms is None or senseless_at_ms <= wall_ms - FAILED_WINDOW_MS
+        """Return True if the client sent no invalid request in the last hour. Otherwise it could fill the disk."""
+        invalid_at_ms = self._invalid_at_ms.get(client)
+        return invalid_at_ms is None or invalid_at_ms <= wall_ms - FAILED_WINDOW_MS
 
     def read(self, trace: JobTrace) -> Job:
-        """Read one of them, which is in work from here on; BadRequest or BadMessage when it makes no sense."""
-        assert trace.request is not None  # it is unread
+        """Parse an unread request into a job. Raise BadRequest or BadMessage if it is invalid."""
+        assert trace.request is not None  # an unread trace still holds its request
         next_receive, next_change = trace.next_indexes
         wallet = self._wallets[trace.wallet_id]
         if wallet.next_indexes != trace.next_indexes:
@@ -143,25 +150,26 @@ class Jobs(RequestStore[Job, JobTrace]):
         self.add(job)
         return job
 
-    # How they change.
+    # State changes.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change by one record: as it is written, and again when a restart reads it."""
+        """Update the requests from one record, either newly written or replayed at start."""
         match entry:
             case RequestRecord(request=request):
-                self._keep(request, wallet_id, entry.at_ms)
+                self._add_unread(request, wallet_id, entry.at_ms)
             case CosigningRecord(request_id=request_id, parts=parts):
                 item = self._item(request_id)
                 item.state, item.parts = State.COSIGNING, parts
             case FinalRecord(request_id=request_id):
-                if self.knows_whole(request_id):  # else it was put away, and stands for the addresses it used
+                # otherwise it is archived, and the record only marks addresses as used
+                if self.knows_whole(request_id):
                     item = self._item(request_id)
                     item.state, item.codes, item.parts = State.FINAL, (), ()
                     item.final = Final(entry.signatures, entry.signers, entry.transaction)
                     self.forgive(self._close(request_id).client, request_id)
             case ClosedRecord(request_id=request_id, code=code) if code == SENSELESS:
                 client = self.unread.pop(request_id).client
-                self._senseless_at_ms[client], self._senseless[client] = entry.at_ms, request_id
+                self._invalid_at_ms[client], self._last_invalid[client] = entry.at_ms, request_id
             case ClosedRecord(request_id=request_id, code=code):
                 self._fail(request_id, code, entry.at_ms)
             case SnapshotRecord():
@@ -169,9 +177,9 @@ class Jobs(RequestStore[Job, JobTrace]):
             case _:
                 pass
 
-    def _keep(self, request: SignedMessage, wallet_id: bytes, at_ms: int) -> None:
+    def _add_unread(self, request: SignedMessage, wallet_id: bytes, at_ms: int) -> None:
         if wallet_id not in self._wallets:
-            raise LookupError("no such wallet exists")
+            raise LookupError("unknown wallet")
         header = header_of(request.letter)
         self.unread[header.request_id] = JobTrace(
             header.request_id,
@@ -184,7 +192,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         )
 
     def _fail(self, request_id: bytes, code: str, at_ms: int) -> None:
-        """It came to nothing, which counts once; one that was read is kept whole for an hour."""
+        """Mark a request as failed, counting it once against its client. A parsed one stays in memory for an hour."""
         item = self._item(request_id)
         is_new = item.state in {State.OPEN, State.COSIGNING}
         item.state, item.codes = _STATES.get(code, State.CLOSED), (code,)
@@ -199,7 +207,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         return self.whole.get(request_id) or self.unread.get(request_id) or self.ended[request_id]
 
     def _close(self, request_id: bytes) -> JobTrace:
-        """Keep no more than how it ended."""
+        """Reduce an ended request to its trace."""
         if request_id in self.whole:
             self.end(self.whole[request_id])
         elif request_id in self.unread:

@@ -1,4 +1,4 @@
-"""What the coordinator says of a keygen: to its client how it stands, to members again what they have not answered."""
+"""The coordinator's outgoing key generation messages: status for the client, and each stage's message for members."""
 
 from __future__ import annotations
 
@@ -21,102 +21,102 @@ from cluster.messages.states import Told
 from cluster.roster.roster import Roster
 
 REPEAT_MS = 2_000
-"""How long to wait before saying a thing again to a party that has not answered."""
+"""How long to wait for a reply before resending a message."""
 
 
 class KeygenReplies:
-    """The coordinator's voice in keygen."""
+    """Builds and sends the coordinator's key generation messages."""
 
     def __init__(self, roster: Roster, presence: Presence) -> None:
         self._roster = roster
         self._presence = presence
 
-    def send_to_client(self, making: Keygen, client: bytes, turn: Turn) -> None:
-        """Say to the client how its keygen stands; of a wallet that nodes gave back it may be nobody."""
+    def send_to_client(self, keygen: Keygen, client: bytes, turn: Turn) -> None:
+        """Send the client the status of its key generation. A wallet restored from the nodes may have no client."""
         if self._roster.client(client) is None:
             return
-        if making.stage == Stage.COMPLETE:
-            self.send(Kind.KEYGEN_FINAL, client, final_of(making), making, turn)
+        if keygen.stage == Stage.COMPLETE:
+            self.send(Kind.KEYGEN_FINAL, client, final_of(keygen), keygen, turn)
             return
         nodes = tuple(
-            NodeStatus(member.identity, self._progress(making, index, member.identity, turn), None)
-            for index, member in enumerate(making.charter.members)
+            NodeStatus(member.identity, self._progress(keygen, index, member.identity, turn), None)
+            for index, member in enumerate(keygen.charter.members)
         )
-        codes = (making.code,) if making.code else tuple(sorted(set(making.unfinished.values())))
-        self.send(Kind.STATUS, client, Status(making.stage, codes, nodes), making, turn)
+        codes = (keygen.code,) if keygen.code else tuple(sorted(set(keygen.unfinished.values())))
+        self.send(Kind.STATUS, client, Status(keygen.stage, codes, nodes), keygen, turn)
 
-    def _progress(self, making: Keygen, index: int, node: bytes, turn: Turn) -> str:
-        if node in making.declined:
+    def _progress(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> str:
+        if node in keygen.declined:
             return "declined"
-        if index in making.culprits:
+        if index in keygen.culprits:
             return "misbehaved"
         if self._presence.mismatched(node):
             return "version-mismatch"
-        if index in making.acks:
+        if index in keygen.acks:
             return "acknowledged"
-        if index in making.unfinished:
+        if index in keygen.unfinished:
             return "unfinished"
-        if making.stage == Stage.MADE:
+        if keygen.stage == Stage.MADE:
             return "copy-awaited"
-        if index in making.seconds:
+        if index in keygen.seconds:
             return "second-message"
-        if index in making.firsts:
+        if index in keygen.firsts:
             return "first-message"
-        if node in making.consents:
+        if node in keygen.consents:
             return "agreed"
         return "asked" if self._presence.online(node, turn.now.monotonic_ms) else "unreachable"
 
     @staticmethod
     def reject(message: Message, turn: Turn) -> None:
-        """Say to a client that its proposal is none; otherwise it would wait for owners who are never asked."""
+        """Tell a client that its proposal was rejected, so that it does not wait for owners who are never asked."""
         header = message.header
         turn.send_about(header, Kind.STATUS, header.sender, Status(Told.REJECTED, ("keygen-rejected",), ()))
 
-    def repeat(self, making: Keygen, turn: Turn, only: bytes | None = None) -> None:
-        """Say to each member whatever this stage still needs from it."""
-        for index, member in enumerate(making.charter.members):
+    def repeat(self, keygen: Keygen, turn: Turn, only: bytes | None = None) -> None:
+        """Resend the current stage's message to each member that has not replied, or to `only` that member."""
+        for index, member in enumerate(keygen.charter.members):
             if only is None or only == member.identity:
-                self._repeat_to(making, index, member.identity, turn)
+                self._repeat_to(keygen, index, member.identity, turn)
 
-    def brief(self, making: Keygen, index: int, node: bytes, turn: Turn) -> None:
-        """As `repeat`, to a member that is switched off between the steps: its session begins anew each time."""
-        making.said_at_ms = {key: at_ms for key, at_ms in making.said_at_ms.items() if key[1] != node}
-        gathering = making.gathering if making.stage == Stage.SECOND and index not in making.seconds else None
+    def brief(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> None:
+        """Send the current stage's messages to an air-gapped member, which restarts its session on every run."""
+        keygen.said_at_ms = {key: at_ms for key, at_ms in keygen.said_at_ms.items() if key[1] != node}
+        gathering = keygen.gathering if keygen.stage == Stage.SECOND and index not in keygen.seconds else None
         if gathering is not None:
-            self.send(Kind.KEYGEN_START, node, KeygenStart(making.started), making, turn)
-        self._repeat_to(making, index, node, turn)
-        if gathering is not None and index in making.investigating:
+            self.send(Kind.KEYGEN_START, node, KeygenStart(keygen.started), keygen, turn)
+        self._repeat_to(keygen, index, node, turn)
+        if gathering is not None and index in keygen.investigating:
             self.send(
-                Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(gathering.investigation(index)), making, turn
+                Kind.KEYGEN_INVESTIGATION, node, KeygenMessage(gathering.investigation(index)), keygen, turn
             )
 
-    def _repeat_to(self, making: Keygen, index: int, node: bytes, turn: Turn) -> None:
-        if making.stage == Stage.PROPOSED and node not in making.consents:
-            self._resend(Kind.KEYGEN_PROPOSE, node, KeygenPropose(making.request), making, turn)
-        elif making.stage == Stage.RUNNING and index not in making.firsts:
-            self._resend(Kind.KEYGEN_START, node, KeygenStart(making.started), making, turn)
-        elif making.stage == Stage.SECOND and index not in making.seconds and making.gathering is not None:
-            message = KeygenMessage(making.gathering.message(index))
-            self._resend(Kind.KEYGEN_COORDINATOR1, node, message, making, turn)
-        elif making.stage == Stage.MADE and index not in making.acks:
-            certificate = KeygenCertificate(making.certificate, making.recovery_data)
-            self._resend(Kind.KEYGEN_CERTIFICATE, node, certificate, making, turn)
-        elif making.stage == Stage.COMPLETE:
-            self._resend(Kind.KEYGEN_FINAL, node, final_of(making), making, turn)
+    def _repeat_to(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> None:
+        if keygen.stage == Stage.PROPOSED and node not in keygen.consents:
+            self._resend(Kind.KEYGEN_PROPOSE, node, KeygenPropose(keygen.request), keygen, turn)
+        elif keygen.stage == Stage.RUNNING and index not in keygen.firsts:
+            self._resend(Kind.KEYGEN_START, node, KeygenStart(keygen.started), keygen, turn)
+        elif keygen.stage == Stage.SECOND and index not in keygen.seconds and keygen.gathering is not None:
+            message = KeygenMessage(keygen.gathering.message(index))
+            self._resend(Kind.KEYGEN_COORDINATOR1, node, message, keygen, turn)
+        elif keygen.stage == Stage.MADE and index not in keygen.acks:
+            certificate = KeygenCertificate(keygen.certificate, keygen.recovery_data)
+            self._resend(Kind.KEYGEN_CERTIFICATE, node, certificate, keygen, turn)
+        elif keygen.stage == Stage.COMPLETE:
+            self._resend(Kind.KEYGEN_FINAL, node, final_of(keygen), keygen, turn)
 
     def _resend(
         self,
         kind: Kind,
         node: bytes,
         body: KeygenPropose | KeygenStart | KeygenMessage | KeygenCertificate | KeygenFinal,
-        making: Keygen,
+        keygen: Keygen,
         turn: Turn,
     ) -> None:
-        last = making.said_at_ms.get((kind, node))
+        last = keygen.said_at_ms.get((kind, node))
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
             return
-        making.said_at_ms[(kind, node)] = turn.now.monotonic_ms
-        self.send(kind, node, body, making, turn)
+        keygen.said_at_ms[(kind, node)] = turn.now.monotonic_ms
+        self.send(kind, node, body, keygen, turn)
 
     def send(
         self,
@@ -129,20 +129,20 @@ class KeygenReplies:
         | KeygenFinal
         | KeygenFault
         | Status,
-        making: Keygen,
+        keygen: Keygen,
         turn: Turn,
     ) -> None:
-        """Say this, now."""
+        """Send a message about this key generation immediately, without the retry interval."""
         turn.send(
             kind,
             addressee,
             body,
-            wallet_id=making.charter.wallet_id,
-            request_id=making.digest,
-            session_id=making.session_id,
+            wallet_id=keygen.charter.wallet_id,
+            request_id=keygen.digest,
+            session_id=keygen.session_id,
         )
 
 
-def final_of(making: Keygen) -> KeygenFinal:
-    """What tells that a wallet is complete: its recovery data, and every member's acknowledgement."""
-    return KeygenFinal(making.recovery_data, tuple(making.acks[i] for i in range(making.charter.n)))
+def final_of(keygen: Keygen) -> KeygenFinal:
+    """Return the message that completes a wallet: its recovery data and every member's acknowledgement."""
+    return KeygenFinal(keygen.recovery_data, tuple(keygen.acks[i] for i in range(keygen.charter.n)))

@@ -1,6 +1,7 @@
-"""The coordinator's mailbox: each sender's newest word about a thing, and which nodes have given a receipt for it.
+"""The coordinator's mailbox: each sender's latest message on a subject, and the nodes' receipts for it.
 
-People's words about requests, their consents to changes of policy, and freezes wait here for nodes that are away.
+Approvers' replies to requests, their consents to policy changes, and freezes wait here for nodes that are
+offline.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from cluster.messages.kinds import Kind
 
 @dataclass(slots=True)
 class Mail:
-    """One signed word; `count` says how many its sender has said about the thing."""
+    """A signed message awaiting delivery. `count` is the number of messages that its sender has sent on the subject."""
 
     letter: Message
     count: int
@@ -23,30 +24,30 @@ class Mail:
 
 
 class Mailbox:
-    """Mail by its kind, by the id of what it is about (a request, a change, a wallet), and by its sender."""
+    """Messages indexed by kind, then by subject id (a request, policy change or wallet), then by sender."""
 
     def __init__(self) -> None:
         self._mail: dict[Kind, dict[bytes, dict[bytes, Mail]]] = {}
 
     def of(self, kind: Kind) -> Mapping[bytes, Mapping[bytes, Mail]]:
-        """All of one kind, by what it is about."""
+        """Return all messages of one kind, by subject id and sender."""
         return self._mail.get(kind, {})
 
-    def about(self, kind: Kind, thing: bytes) -> Mapping[bytes, Mail]:
-        """What was said about one thing, by sender."""
-        return self.of(kind).get(thing, {})
+    def about(self, kind: Kind, subject_id: bytes) -> Mapping[bytes, Mail]:
+        """Return the messages of one kind on one subject, by sender."""
+        return self.of(kind).get(subject_id, {})
 
-    def put(self, message: Message, thing: bytes) -> Mail:
-        """Keep a word in place of its sender's older one. No node has it yet."""
-        said = self._mail.setdefault(message.header.kind, {}).setdefault(thing, {})
-        old = said.get(message.header.sender)
-        mail = said[message.header.sender] = Mail(message, 1 if old is None else old.count + 1)
+    def put(self, message: Message, subject_id: bytes) -> Mail:
+        """Store a message with no receipts, replacing its sender's earlier one on the subject."""
+        by_sender = self._mail.setdefault(message.header.kind, {}).setdefault(subject_id, {})
+        old = by_sender.get(message.header.sender)
+        mail = by_sender[message.header.sender] = Mail(message, 1 if old is None else old.count + 1)
         return mail
 
-    def drop(self, kind: Kind, thing: bytes, *senders: bytes) -> None:
-        """Forget what these said about a thing, or what anybody did."""
-        things = self._mail.get(kind, {})
+    def drop(self, kind: Kind, subject_id: bytes, *senders: bytes) -> None:
+        """Delete these senders' messages on a subject, or all of them if no sender is given."""
+        subjects = self._mail.get(kind, {})
         for sender in senders:
-            del things[thing][sender]
-        if not senders or not things[thing]:
-            things.pop(thing, None)
+            del subjects[subject_id][sender]
+        if not senders or not subjects[subject_id]:
+            subjects.pop(subject_id, None)

@@ -1,7 +1,7 @@
-"""The coordinator's side of people: it shows them what is open, keeps what they say, and carries it to every node.
+"""Serves approvers: lists the open requests, stores their replies, and relays the replies to every node.
 
-It decides nothing: a person reads wallets and requests alone, and a node believes a person's signature only. What
-was said is on the disk before it is passed on, and is said again until each node has given its receipt.
+The coordinator decides nothing here. Approvers verify wallets and requests themselves, and nodes trust only an
+approver's signature. A reply is stored before it is relayed, and is resent until each node sends a receipt.
 """
 
 from __future__ import annotations
@@ -36,25 +36,25 @@ from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
 
 MAX_WORDS = 16
-"""How often one person may say something new of one request; then only a no is taken."""
+"""The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""
 
 MAX_LISTED = 512
-"""How many requests are listed: those that are open, then the newest of the others."""
+"""The maximum number of requests listed: open ones first, then the newest of the others."""
 
 ENDED_FOR_MS = 10 * 60_000
-"""How long the receipts of a request that has ended are kept, for a person who said something of it just before."""
+"""How long an ended request's receipts are kept, for an approver who replied just before it ended."""
 
 LOOK_EVERY_MS = 100
-"""While letters come in, what must be said again is looked at this often, and not with every letter."""
+"""The minimum interval between checks for replies to resend, so that they do not run for every message."""
 
 
-def _said(word: Mail) -> PersonSays:
-    assert isinstance(word.letter.body, PersonSays)
-    return word.letter.body
+def _body(reply: Mail) -> PersonSays:
+    assert isinstance(reply.letter.body, PersonSays)
+    return reply.letter.body
 
 
 class PeopleHandler:
-    """What people ask and say, at one coordinator."""
+    """The part of the coordinator that handles approvers' queries and replies."""
 
     def __init__(
         self, roster: Roster, presence: Presence, jobs: Jobs, wallets: Keygens, mailbox: Mailbox
@@ -63,30 +63,30 @@ class PeopleHandler:
         self._presence = presence
         self._jobs = jobs
         self._wallets = wallets
-        self._voice = SigningReplies(presence)
+        self._signing_replies = SigningReplies(presence)
         self._mailbox = mailbox
         self._ended_at_ms: dict[bytes, int] = {}
-        self._looked_at_ms: int | None = None
+        self._checked_at_ms: int | None = None
 
     @property
-    def _words(self) -> Mapping[bytes, Mapping[bytes, Mail]]:
+    def _replies(self) -> Mapping[bytes, Mapping[bytes, Mail]]:
         return self._mailbox.of(Kind.PERSON_SAYS)
 
-    # What people ask.
+    # Queries from approvers.
 
     def query(self, message: Message, turn: Turn) -> None:
-        """A person asks for what is open, for a wallet, for a request, or how a request stands."""
+        """Answer an approver's query for the open requests, a wallet, a request, or a request's status."""
         assert isinstance(message.body, StatusQuery)
         header = message.header
         job, trace = self._jobs.whole.get(header.request_id), self._jobs.trace(header.request_id)
         if trace is not None:
-            self._tell_ended(trace, header.sender, turn)
+            self._send_outcome(trace, header.sender, turn)
         elif header.request_id != NO_ID and job is None:
-            self._voice.reject(message.header, "request-unknown", turn)
+            self._signing_replies.reject(message.header, "request-unknown", turn)
         elif job is not None:
             if message.body.want == "request":
                 self._send(Kind.PROPOSE, Propose(job.request), job, header.sender, turn)
-            self._tell(job, header.sender, turn)
+            self._send_status(job, header.sender, turn)
         elif header.wallet_id != NO_ID:
             if header.wallet_id in self._wallets.listed(whole=True):
                 turn.reply(message, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
@@ -103,30 +103,30 @@ class PeopleHandler:
             ),
         )
 
-    # What people say.
+    # Replies from approvers.
 
     def says(self, message: Message, turn: Turn) -> None:
-        """A person's yes or no: keep it, pass it on, and tell them how the request stands."""
+        """Store and relay an approver's approval or rejection, and respond with the request's status."""
         body, person = message.body, message.header.sender
         assert isinstance(body, PersonSays)
         job = self._jobs.whole.get(message.header.request_id)
         trace = self._jobs.trace(message.header.request_id)
         if trace is not None:
-            self._tell_ended(trace, person, turn)
+            self._send_outcome(trace, person, turn)
             return
         if job is None:
-            self._voice.reject(message.header, "request-unknown", turn)
+            self._signing_replies.reject(message.header, "request-unknown", turn)
             return
         fault = self._fault(message, body, job, turn)
         if fault:
-            self._voice.reject(message.header, fault, turn)
+            self._signing_replies.reject(message.header, fault, turn)
             return
         self._receive(message, body, job, turn)
-        self._tell(job, person, turn)
+        self._send_status(job, person, turn)
 
-    def held(self, word: SignedMessage, turn: Turn) -> None:
-        """A node has a person's word that may not be here: taken as if the person had brought it."""
-        message = open_inner(word, Kind.PERSON_SAYS)
+    def held(self, signed: SignedMessage, turn: Turn) -> None:
+        """Accept an approver's reply that a node restored, as if the approver had sent it."""
+        message = open_inner(signed, Kind.PERSON_SAYS)
         body = message.body
         assert isinstance(body, PersonSays)
         job = self._jobs.whole.get(message.header.request_id)
@@ -134,14 +134,14 @@ class PeopleHandler:
             self._receive(message, body, job, turn)
 
     def _receive(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> None:
-        """Keep a word that is newer than what is here, and pass it on."""
-        old = self._words.get(job.subject.request_id, {}).get(message.header.sender)
-        if old is None or (body.said_at_ms, not body.yes) > (_said(old).said_at_ms, not _said(old).yes):
+        """Store and relay a reply if it is newer than the stored one. A rejection wins a tie."""
+        old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
+        if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
             turn.store(PersonSaidRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
-            self._carry(job, turn)
+            self._relay(job, turn)
 
     def _fault(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> str:
-        """Why no node would take this word, as a code; "" when each should."""
+        """Return the error code for a reply that the nodes would reject, or "" if it is valid."""
         subject = job.subject
         if job.state not in {State.OPEN, State.REFUSED}:
             return f"request-{job.state}"
@@ -155,96 +155,97 @@ class PeopleHandler:
             )
         except BadMessage as bad:
             return bad.code
-        old = self._words.get(subject.request_id, {}).get(message.header.sender)
+        old = self._replies.get(subject.request_id, {}).get(message.header.sender)
         is_repeat = old is not None and old.letter.signed == message.signed
-        if old is not None and old.count >= MAX_WORDS and (body.yes or not _said(old).yes) and not is_repeat:
+        if old is not None and old.count >= MAX_WORDS and (body.yes or not _body(old).yes) and not is_repeat:
             return "person-too-often"
         return ""
 
     @property
     def busy(self) -> bool:
-        """Whether there is any word left to carry, or receipts to show."""
-        return bool(self._words)
+        """True while any reply or receipt is still held."""
+        return bool(self._replies)
 
     def who_said(self, request_id: bytes) -> frozenset[bytes]:
-        """The people who have said something of a request."""
-        return frozenset(self._words.get(request_id, {}))
+        """Return the identity keys of the approvers who have replied to a request."""
+        return frozenset(self._replies.get(request_id, {}))
 
-    # What nodes answer.
+    # Receipts from nodes.
 
     def receipt(self, message: Message, turn: Turn) -> None:
-        """A node has it; when what it has is newer, or the same, nothing is to be said again."""
+        """Store a node's receipt if it covers the approver's latest reply, which stops the resending."""
         body, node = message.body, message.header.sender
         assert isinstance(body, PersonReceipt)
-        word = self._words.get(message.header.request_id, {}).get(body.person)
-        if word is not None and body.said_at_ms >= _said(word).said_at_ms:
-            word.receipts[node] = message
+        reply = self._replies.get(message.header.request_id, {}).get(body.person)
+        if reply is not None and body.said_at_ms >= _body(reply).said_at_ms:
+            reply.receipts[node] = message
 
-    # Going on.
+    # Timers and node events.
 
     def tick(self, turn: Turn) -> int | None:
-        """Say again what a node has not acknowledged; when to come again."""
+        """Resend the replies that a node has not acknowledged, and return the next wake-up time."""
         now_ms = turn.now.monotonic_ms
-        if not self._words:
+        if not self._replies:
             return None
-        if self._looked_at_ms is None or now_ms - self._looked_at_ms >= LOOK_EVERY_MS:
-            self._looked_at_ms = now_ms
-            for request_id in list(self._words):
+        if self._checked_at_ms is None or now_ms - self._checked_at_ms >= LOOK_EVERY_MS:
+            self._checked_at_ms = now_ms
+            for request_id in list(self._replies):
                 job = self._jobs.whole.get(request_id)
                 if job is not None:
-                    self._carry(job, turn)
+                    self._relay(job, turn)
                 elif now_ms - self._ended_at_ms.setdefault(request_id, now_ms) >= ENDED_FOR_MS:
                     del self._ended_at_ms[request_id]
                     self._mailbox.drop(Kind.PERSON_SAYS, request_id)
-        return self._looked_at_ms + REPEAT_MS if self._words else None
+        return self._checked_at_ms + REPEAT_MS if self._replies else None
 
     def greeted(self, node: bytes) -> None:
-        """A node started, or came back: it may have an older disk, so it is told everything again."""
-        for words in self._words.values():
-            for word in words.values():
-                word.receipts.pop(node, None)
-                word.told_at_ms.pop(node, None)
-        self._looked_at_ms = None
+        """Schedule all replies for resending to a node that restarted or reconnected, in case it was rolled back."""
+        for replies in self._replies.values():
+            for reply in replies.values():
+                reply.receipts.pop(node, None)
+                reply.told_at_ms.pop(node, None)
+        self._checked_at_ms = None
 
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
-        """Say a request to an offline node, and all that people said of it."""
+        """Send an air-gapped signer a request and all approvers' replies to it."""
         self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
-        for word in self._words.get(job.request_id, {}).values():
-            self._send(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
+        for reply in self._replies.get(job.request_id, {}).values():
+            self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
-    def _carry(self, job: Job, turn: Turn) -> None:
+    def _relay(self, job: Job, turn: Turn) -> None:
         if job.state not in {State.OPEN, State.REFUSED}:
             return
-        for word in self._words.get(job.subject.request_id, {}).values():
-            for node in self._lacking(job, word, turn):
-                word.told_at_ms[node] = turn.now.monotonic_ms
+        for reply in self._replies.get(job.subject.request_id, {}).values():
+            for node in self._lacking(job, reply, turn):
+                reply.told_at_ms[node] = turn.now.monotonic_ms
                 if node not in job.verdicts:
                     self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
-                self._send(Kind.PERSON_RELAY, PersonRelay(word.letter.signed), job, node, turn)
+                self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
-    def _lacking(self, job: Job, word: Mail, turn: Turn) -> list[bytes]:
-        """Who can take the word now and has given no receipt: each node that has read the request.
+    def _lacking(self, job: Job, reply: Mail, turn: Turn) -> list[bytes]:
+        """Return the online nodes that have judged the request, lack a receipt for the reply, and are due a
+        resend.
 
-        One that was refused waits for nobody's verdict any more: it goes to the others with the request.
+        A refused request collects no more verdicts, so its replies also go to nodes that never judged it.
         """
         now_ms = turn.now.monotonic_ms
         spends = {node: verdict.spend_id for node, (verdict, _) in job.verdicts.items()}
-        unheard = job.subject.spend_id if job.state == State.REFUSED else b""
+        default_spend_id = job.subject.spend_id if job.state == State.REFUSED else b""
         return [
             node
             for node in (member.identity for member in job.subject.wallet.charter.members)
-            if node not in word.receipts
-            and spends.get(node, unheard) == job.subject.spend_id
+            if node not in reply.receipts
+            and spends.get(node, default_spend_id) == job.subject.spend_id
             and self._presence.online(node, now_ms)
-            and now_ms - word.told_at_ms.get(node, now_ms - REPEAT_MS) >= REPEAT_MS
+            and now_ms - reply.told_at_ms.get(node, now_ms - REPEAT_MS) >= REPEAT_MS
         ]
 
-    def _tell(self, job: Job, person: bytes, turn: Turn) -> None:
-        """How a request stands, with each node's receipt for what this person said of it."""
+    def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
+        """Send an approver a request's status, with each node's receipt for that approver's reply."""
         nodes = tuple(
             NodeStatus(
                 member.identity,
-                self._voice.reach(job, member.identity, turn.now),
+                self._signing_replies.reach(job, member.identity, turn.now),
                 job.verdicts[member.identity][1] if member.identity in job.verdicts else None,
                 self._receipt_of(job.subject.request_id, person, member.identity),
             )
@@ -252,8 +253,8 @@ class PeopleHandler:
         )
         self._send(Kind.STATUS, Status(job.state_now(turn.now), job.codes, nodes), job, person, turn)
 
-    def _tell_ended(self, trace: JobTrace, person: bytes, turn: Turn) -> None:
-        """How a request ended."""
+    def _send_outcome(self, trace: JobTrace, person: bytes, turn: Turn) -> None:
+        """Send an approver the outcome of an ended request."""
         nodes = tuple(
             NodeStatus(
                 member.identity,
@@ -267,18 +268,18 @@ class PeopleHandler:
         turn.send_about(trace, Kind.STATUS, person, status)
 
     def _receipt_of(self, request_id: bytes, person: bytes, node: bytes) -> SignedMessage | None:
-        word = self._words.get(request_id, {}).get(person)
-        return word.receipts[node].signed if word is not None and node in word.receipts else None
+        reply = self._replies.get(request_id, {}).get(person)
+        return reply.receipts[node].signed if reply is not None and node in reply.receipts else None
 
     def _send(
         self, kind: Kind, body: Propose | PersonRelay | Status, job: Job, addressee: bytes, turn: Turn
     ) -> None:
         turn.send_about(job, kind, addressee, body)
 
-    # How it changes.
+    # State changes.
 
     def apply(self, entry: Body) -> None:
-        """Change by one record: as it is written, and again when a restart reads it."""
+        """Update the stored replies from one record, either newly written or replayed at start."""
         if isinstance(entry, PersonSaidRecord):
             message = open_inner(entry.word, Kind.PERSON_SAYS)
             self._mailbox.put(message, message.header.request_id)

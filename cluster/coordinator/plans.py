@@ -1,8 +1,8 @@
-"""The wallets that were proposed to a coordinator, one making each, and those that exist.
+"""The coordinator's state for each proposed wallet's key generation, and the wallets that resulted.
 
-Stages: `proposed` > `running` (all owners said yes) > `second` (all first messages are here and written down) >
-`made` (certificate) > `complete` (every member acknowledged); or `failed`. A restart loses nothing that a member
-has answered to: consents are asked for again, and from `second` on everything that was sent or received is on disk.
+The stages are `proposed`, `running` (all owners approved), `second` (all first messages are stored), `made`
+(the certificate exists) and `complete` (every member acknowledged), or `failed`. A restart loses nothing that a
+member has committed to: consents are requested again, and from `second` on every message is on disk.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ from cluster.wallets.scheme_table import check_new, gather
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
 
 NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
-"""Stands where it is not known who proposed a wallet."""
+"""The placeholder request of a wallet whose proposer is unknown."""
 
 MAX_PROPOSED = 16
-"""How many wallets may be in the making at once."""
+"""The maximum number of key generations in progress at once."""
 
 MAX_MAKINGS = 1024
-"""How many proposals are kept at all; a client that fills this is to be taken off the roster."""
+"""The maximum number of proposals ever stored. A client that exhausts it should be removed from the roster."""
 
 
 class Stage(StrEnum):
-    """How far the making of a wallet is; letters and the owner's commands say it in these words."""
+    """The stage of a key generation. The values appear in messages and command output."""
 
     PROPOSED = "proposed"
     RUNNING = "running"
@@ -56,7 +56,7 @@ class Stage(StrEnum):
 
 @dataclass(slots=True)
 class Keygen:
-    """One proposed wallet as the coordinator sees it; `unfinished` says why a member has no key after all."""
+    """The coordinator's state for one proposed wallet. `unfinished` holds the error of each member that got no key."""
 
     charter: Charter
     exact: bytes
@@ -71,7 +71,7 @@ class Keygen:
     started: tuple[SignedMessage, ...] = ()
     firsts: dict[int, bytes] = field(default_factory=dict)
     ahead: dict[int, bytes] = field(default_factory=dict)
-    """The first messages that offline members gave with their consents."""
+    """The first messages that air-gapped members sent together with their consents."""
     investigating: set[int] = field(default_factory=set)
     seconds: dict[int, bytes] = field(default_factory=dict)
     gathering: Gathering | None = None
@@ -85,7 +85,7 @@ class Keygen:
 
     @property
     def awaited(self) -> tuple[bytes, ...]:
-        """The members whose word this stage lacks."""
+        """The identity keys of the members that have not replied in this stage."""
         members = [member.identity for member in self.charter.members]
         if self.stage == Stage.PROPOSED:
             return tuple(one for one in members if one not in self.consents)
@@ -96,12 +96,12 @@ class Keygen:
 
     @property
     def digest(self) -> bytes:
-        """What letters call it."""
+        """The charter's digest, which is the request id in this key generation's messages."""
         return digest(self.exact)
 
 
 class Keygens:
-    """Everything that was proposed to one coordinator, and the wallets that came of it."""
+    """All wallet proposals that a coordinator has received, and the wallets generated from them."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
@@ -110,11 +110,11 @@ class Keygens:
         self.wallets: Mapping[bytes, Wallet] = self._wallets
 
     def borrow(self, wallet: Wallet) -> None:
-        """Know a wallet without a record of it: a rescue's coordinator keeps none."""
+        """Add a wallet without a record, for a rescue coordinator, which stores nothing."""
         self._wallets[wallet.wallet_id] = wallet
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change by one record: as it is written, and again when a restart reads it."""
+        """Update the proposals and wallets from one record, either newly written or replayed at start."""
         match entry:
             case CharterRecord(charter=exact, request=request):
                 header = header_of(request.letter)
@@ -122,14 +122,14 @@ class Keygens:
                     decode(exact, Charter), exact, request, header.sender, header.expires_at_ms
                 )
             case KeygenStarted():
-                making = self.all[entry.charter_digest]
-                making.stage, making.session_id, making.started = (
+                keygen = self.all[entry.charter_digest]
+                keygen.stage, keygen.session_id, keygen.started = (
                     Stage.SECOND,
                     entry.session_id,
                     entry.consents,
                 )
-                making.firsts, making.seconds = dict(enumerate(entry.messages)), {}
-                making.gathering = gather(making.charter, entry.messages, known_keys(self.wallets))
+                keygen.firsts, keygen.seconds = dict(enumerate(entry.messages)), {}
+                keygen.gathering = gather(keygen.charter, entry.messages, known_keys(self.wallets))
             case KeygenSecond(charter_digest=subject, participant=participant, message=message):
                 self.all[subject].seconds[participant] = message
             case KeygenFailed(charter_digest=subject, code=code):
@@ -139,8 +139,8 @@ class Keygens:
             case WalletHeld():
                 self._take(entry)
             case WalletComplete(acks=acks):
-                making = self.of_wallet(wallet_id)
-                making.stage, making.acks = Stage.COMPLETE, dict(enumerate(acks))
+                keygen = self.of_wallet(wallet_id)
+                keygen.stage, keygen.acks = Stage.COMPLETE, dict(enumerate(acks))
                 self._wallets[wallet_id] = self.wallets[wallet_id].with_acks()
             case CopyConfirmed(ack=ack) if wallet_id in self.wallets:
                 self._acknowledged(wallet_id, ack)
@@ -150,63 +150,65 @@ class Keygens:
             case _:
                 pass
 
-    def _make(self, making: Keygen, recovery_data: bytes) -> None:
-        making.stage, making.code, making.recovery_data = Stage.MADE, "", recovery_data
-        if making.gathering is not None and len(making.seconds) == making.charter.n:
-            making.certificate = making.gathering.finish(
-                [making.seconds[i] for i in range(making.charter.n)]
+    def _make(self, keygen: Keygen, recovery_data: bytes) -> None:
+        keygen.stage, keygen.code, keygen.recovery_data = Stage.MADE, "", recovery_data
+        if keygen.gathering is not None and len(keygen.seconds) == keygen.charter.n:
+            keygen.certificate = keygen.gathering.finish(
+                [keygen.seconds[i] for i in range(keygen.charter.n)]
             )[0]
-        self._wallets[making.charter.wallet_id] = read_wallet(
-            making.charter, recovery_data, known_keys(self.wallets)
+        self._wallets[keygen.charter.wallet_id] = read_wallet(
+            keygen.charter, recovery_data, known_keys(self.wallets)
         )
 
     def _acknowledged(self, wallet_id: bytes, ack: bytes) -> None:
-        """One of those by whose word a wallet was taken; the others are asked until all have acknowledged it."""
-        wallet, making = self.wallets[wallet_id], self.of_wallet(wallet_id)
+        """Apply one acknowledgement of a restored wallet. The other members are asked until all have
+        acknowledged it.
+        """
+        wallet, keygen = self.wallets[wallet_id], self.of_wallet(wallet_id)
         for participant in wallet.acknowledging([ack]):
-            making.acks[participant] = ack
+            keygen.acks[participant] = ack
             self._wallets[wallet_id] = wallet.with_acks(participant)
 
     def _take(self, entry: WalletHeld) -> None:
-        """A wallet that nodes gave back; its proposer may not be known any more."""
+        """Add a wallet that was restored from the nodes. Its proposer may be unknown."""
         subject = digest(entry.charter)
         charter = decode(entry.charter, Charter)
-        making = self.all.get(subject) or Keygen(charter, entry.charter, NOBODYS_MESSAGE, NO_ID, 0)
+        keygen = self.all.get(subject) or Keygen(charter, entry.charter, NOBODYS_MESSAGE, NO_ID, 0)
         for request in entry.request:
-            making.request, making.client = request, header_of(request.letter).sender
-        self.all[subject] = making
-        self._make(making, entry.recovery_data)
+            keygen.request, keygen.client = request, header_of(request.letter).sender
+        self.all[subject] = keygen
+        self._make(keygen, entry.recovery_data)
 
     def of_wallet(self, wallet_id: bytes) -> Keygen:
-        """The making of a wallet that exists."""
+        """Return the key generation that produced an existing wallet."""
         charter = self.wallets[wallet_id].charter
         return next(
-            making for making in self.all.values() if making.charter == charter and making.recovery_data
+            keygen for keygen in self.all.values() if keygen.charter == charter and keygen.recovery_data
         )
 
     def listed(self, *, whole: bool) -> tuple[bytes, ...]:
-        """The newest wallets that may be spent from, by id; `whole`: those that every member has acknowledged."""
-        made = (one for one in self.all.values() if one.stage in {Stage.MADE, Stage.COMPLETE})
-        wallets = [self.wallets[one.charter.wallet_id] for one in made]
-        good = [one.wallet_id for one in wallets if one.may_receive or (one.may_sign and not whole)]
-        return tuple(good[-MAX_LISTED_WALLETS:])
+        """Return the ids of the newest spendable wallets or, if `whole`, only those that every member acknowledged."""
+        made = (item for item in self.all.values() if item.stage in {Stage.MADE, Stage.COMPLETE})
+        wallets = [self.wallets[item.charter.wallet_id] for item in made]
+        usable = [item.wallet_id for item in wallets if item.may_receive or (item.may_sign and not whole)]
+        return tuple(usable[-MAX_LISTED_WALLETS:])
 
     def shown(self, wallet_id: bytes) -> WalletShown:
-        """Everything public of a wallet that exists, and what proves it."""
-        making, wallet = self.of_wallet(wallet_id), self.wallets[wallet_id]
-        acks = tuple(making.acks[participant] for participant in sorted(wallet.acked))
-        return WalletShown(making.exact, making.recovery_data, acks, *wallet.next_indexes)
+        """Return a wallet's charter, recovery data, acknowledgements and used indexes, for a device to verify."""
+        keygen, wallet = self.of_wallet(wallet_id), self.wallets[wallet_id]
+        acks = tuple(keygen.acks[participant] for participant in sorted(wallet.acked))
+        return WalletShown(keygen.exact, keygen.recovery_data, acks, *wallet.next_indexes)
 
-    def check(self, exact: bytes, message: Message) -> None:
-        """Check that a proposed charter makes sense; RosterError or ValueError says why it does not."""
-        charter = decode(exact, Charter)
+    def check(self, encoded: bytes, message: Message) -> None:
+        """Validate a proposed charter. Raise RosterError or ValueError, with the reason, if it cannot be accepted."""
+        charter = decode(encoded, Charter)
         check_charter(charter, self._roster)
         check_new(charter)
         check_named_wallets(charter, known_keys(finished(self.wallets)))
-        if message.header.request_id != digest(exact) or message.header.wallet_id != charter.wallet_id:
-            raise RosterError("the letter's ids are not the charter's")
-        if any(making.charter.wallet_id == charter.wallet_id for making in self.all.values()):
-            raise RosterError("its wallet id is in use")
-        count = sum(making.stage not in {Stage.FAILED, Stage.COMPLETE} for making in self.all.values())
+        if message.header.request_id != digest(encoded) or message.header.wallet_id != charter.wallet_id:
+            raise RosterError("the message's ids do not match the charter")
+        if any(keygen.charter.wallet_id == charter.wallet_id for keygen in self.all.values()):
+            raise RosterError("the wallet id is already in use")
+        count = sum(keygen.stage not in {Stage.FAILED, Stage.COMPLETE} for keygen in self.all.values())
         if count >= MAX_PROPOSED or len(self.all) >= MAX_MAKINGS:
-            raise RosterError("too many wallets are in the making")
+            raise RosterError("too many wallets have been proposed")

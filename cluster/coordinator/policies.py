@@ -1,10 +1,9 @@
-"""The coordinator's part in changes of policy: it passes on what nodes and people signed, and shows it to people.
+"""Relays signed policy change announcements and consents, and lists the changes for approvers.
 
-In memory only, as every node announces its change again: the newest announcement of each wallet id, while it is good,
-and what people said of it. So much may be of one node, whatever it announces: `MAX_ANNOUNCED` changes and
-`MAX_KEPT_BYTES`, so that a node which floods the coordinator only makes its own older announcements be forgotten.
-
-An offline node repeats nothing until its next visit, so its announcements and people's noes to them are written down.
+Nodes repeat their announcements, so the coordinator keeps only the latest unexpired one per node and wallet in
+memory, with the approvers' replies. Each node is limited to `MAX_ANNOUNCED` changes and `MAX_KEPT_BYTES`, so a
+flood evicts only that node's own older announcements. An air-gapped signer repeats nothing until its next round
+trip, so its announcements and approvers' vetoes of them are stored on disk.
 """
 
 from __future__ import annotations
@@ -36,23 +35,23 @@ from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
 
 KEPT_MS = 15 * 60_000
-"""How long an announcement is kept at most; a node repeats it three times in this time."""
+"""The longest time that an online node's announcement is kept. The node repeats it three times in this period."""
 
 MAX_KEPT_BYTES = 1024 * 1024
-"""How much of one node is kept: two of the largest announcements, or many of the usual size."""
+"""The size limit of one node's announcements: two of the largest, or many typical ones."""
 
 MAX_VETOES = 64
-"""So many of one person, for one node, wait on the disk."""
+"""The maximum number of stored vetoes per approver and node."""
 
 MAX_A_DAY = 8
-"""So many announcements of one offline node are written down in 24 hours."""
+"""The maximum number of announcements stored on disk per air-gapped signer in 24 hours."""
 
 _DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
 class _Announced:
-    """The newest announcement of a change, and how it ended."""
+    """The latest announcement of a policy change and, once it has ended, the message that says so."""
 
     terms: Terms
     letter: Message
@@ -62,10 +61,10 @@ class _Announced:
 
 
 class PolicyForwarder:
-    """Carries announcements to every other node and to people who ask, and consents to the node that they are for."""
+    """Relays announcements to the other nodes and to approvers who ask, and consents to the announcing node."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
-        """Nodes that are `offline` announce only when they are visited, so their word is kept longer."""
+        """Start with no announcements. `offline` holds the air-gapped signers, whose announcements are kept longer."""
         self._offline = offline
         self._roster = roster
         self._nodes = tuple(entry.identity for entry in roster.nodes)
@@ -75,7 +74,7 @@ class PolicyForwarder:
         self._written_at_ms: dict[bytes, tuple[int, ...]] = {}
 
     def apply(self, entry: Body) -> None:
-        """Change by one record: as it is written, and again when a restart reads it."""
+        """Update the announcements and vetoes from one record, either newly written or replayed at start."""
         if isinstance(entry, ConsentRecord):
             message = stored_message(entry.letter)
             assert isinstance(message.body, PolicyConsent)
@@ -84,20 +83,21 @@ class PolicyForwarder:
             message = stored_message(entry.letter)
             before = self._written_at_ms.get(message.header.sender, ())
             self._written_at_ms[message.header.sender] = (*before, entry.at_ms)[-MAX_A_DAY:]
-            self._take(message, entry.at_ms, is_written=True)
+            self._add(message, entry.at_ms, is_written=True)
         elif isinstance(entry, ChangeEnded):
-            found = self._find(entry.change_id)
-            if found is not None and found.ended is None:  # a restart lacks the letter that proves its end
-                self._announced[found.terms.node].remove(found)
-            self._vetoes = {key: one for key, one in self._vetoes.items() if key[1] != entry.change_id}
+            announced = self._find(entry.change_id)
+            # after a restart, the signed message that ended it is gone
+            if announced is not None and announced.ended is None:
+                self._announced[announced.terms.node].remove(announced)
+            self._vetoes = {key: veto for key, veto in self._vetoes.items() if key[1] != entry.change_id}
 
     @staticmethod
     def needs(entry: Body, wall_ms: int) -> bool:
-        """False for an announcement that a start would forget at once."""
+        """Return False for the record of an expired announcement, which a restart need not replay."""
         return not isinstance(entry, ChangeHeard) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on, whole; the receiver checks who signed it."""
+        """Relay a policy message unchanged. The recipient verifies its signature."""
         header, body = message.header, message.body
         others = [node for node in self._nodes if node != header.sender]
         match body:
@@ -110,79 +110,83 @@ class PolicyForwarder:
                 addressees = self._received(message)
             case PolicyConsent() if body.node in self._nodes:
                 addressees = [body.node]
-                self._said(message, turn)
+                self._store_reply(message, turn)
             case _:
-                raise BadMessage("change-node", "it is about the policy of no node of this cluster")
+                raise BadMessage(
+                    "change-node", "the message is not about the policy of a node in this cluster"
+                )
         for addressee in addressees:
             self._relay(message, addressee, turn)
 
     def brief(self, node: bytes, turn: Turn) -> None:
-        """Say to an offline node what others want to change, and what people said of its own changes."""
+        """Send an air-gapped signer the other nodes' pending changes, and approvers' replies to its own."""
         self._forget_old(turn)
-        messages = [veto for (whose, _, _), veto in self._vetoes.items() if whose == node]
-        for one in (one for kept in self._announced.values() for one in kept if one.ended is None):
+        messages = [veto for (target, _, _), veto in self._vetoes.items() if target == node]
+        for announced in (
+            announced for kept in self._announced.values() for announced in kept if announced.ended is None
+        ):
             messages += (
-                [word.letter for word in self._words(one).values()]
-                if one.terms.node == node
-                else [one.letter]
+                [reply.letter for reply in self._replies(announced).values()]
+                if announced.terms.node == node
+                else [announced.letter]
             )
         for message in dict.fromkeys(messages):
             self._relay(message, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """A node started: it hears what offline nodes announced while it was away."""
-        for maker, kept in self._announced.items():
-            for one in kept if maker in self._offline and maker != node else ():
-                if one.until_ms >= turn.now.wall_ms:
-                    self._relay(one.ended or one.letter, node, turn)
+        """Send a node that just started the announcements of the air-gapped signers."""
+        for announcer, kept in self._announced.items():
+            for announced in kept if announcer in self._offline and announcer != node else ():
+                if announced.until_ms >= turn.now.wall_ms:
+                    self._relay(announced.ended or announced.letter, node, turn)
 
-    # What people ask.
+    # Queries from approvers.
 
     def query(self, message: Message, turn: Turn) -> bool:
-        """A person asks which changes were announced, or for one of them; whether it is such a question."""
+        """Answer an approver's query for the list of changes or for one change. Return False for any other query."""
         assert isinstance(message.body, StatusQuery)
         person, change_id = message.header.sender, message.header.request_id
         self._forget_old(turn)
         if message.body.want == "changes":
-            listed = (one.terms for kept in self._announced.values() for one in kept)
+            listed = (entry.terms for kept in self._announced.values() for entry in kept)
             changes = tuple(OpenChange(terms.id, terms.node, terms.wallet_id) for terms in listed)
             turn.send(Kind.CHANGE_LIST, person, ChangeList(changes))
         elif message.body.want == "change":
-            found = self._find(change_id)
-            if found is None:
+            announced = self._find(change_id)
+            if announced is None:
                 unknown = Status(Told.REJECTED, ("change-unknown",), ())
                 turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
-                self._show(found, person, turn)
+                self._show(announced, person, turn)
         else:
             return False
         return True
 
-    def _show(self, found: _Announced, person: bytes, turn: Turn) -> None:
-        # The announcement last: a party that has it has all.
-        word = self._words(found).get(person)
+    def _show(self, announced: _Announced, person: bytes, turn: Turn) -> None:
+        # Send the announcement last, so that whoever has it also has the rest.
+        reply = self._replies(announced).get(person)
         for message in (
-            found.ended,
-            None if word is None else word.receipts.get(found.terms.node),
-            found.letter,
+            announced.ended,
+            None if reply is None else reply.receipts.get(announced.terms.node),
+            announced.letter,
         ):
             if message is not None:
                 self._relay(message, person, turn)
 
     def awaited(self, now: Now) -> Mapping[bytes, frozenset[bytes]]:
-        """For each change that has not ended, who may have to say something of it."""
+        """Map each pending change to the nodes and approvers who may still need to reply."""
         everybody = frozenset((*self._nodes, *(person.identity for person in self._roster.people)))
         return {
-            one.terms.id: everybody - {one.terms.node} - self._words(one).keys()
+            announced.terms.id: everybody - {announced.terms.node} - self._replies(announced).keys()
             for kept in self._announced.values()
-            for one in kept
-            if one.ended is None and one.until_ms >= now.wall_ms
+            for announced in kept
+            if announced.ended is None and announced.until_ms >= now.wall_ms
         }
 
-    # What is kept.
+    # Stored announcements.
 
     def _announce(self, message: Message, turn: Turn) -> None:
-        """Keep it; what people said of it is carried again."""
+        """Store an announcement, and resend the approvers' unacknowledged replies to its node."""
         self._forget_old(turn)
         node, wall_ms, change_id = message.header.sender, turn.now.wall_ms, terms_of(message).id
         old = self._find(change_id)
@@ -191,13 +195,13 @@ class PolicyForwarder:
         if node in self._offline and is_new and today < MAX_A_DAY:
             turn.store(ChangeHeard(wall_ms, message.signed), message.header.wallet_id)
         else:
-            self._take(message, wall_ms)
-        for word in self._words(old).values() if old is not None and old.ended is None else ():
-            if not word.receipts:
-                self._relay(word.letter, node, turn)
+            self._add(message, wall_ms)
+        for reply in self._replies(old).values() if old is not None and old.ended is None else ():
+            if not reply.receipts:
+                self._relay(reply.letter, node, turn)
 
-    def _take(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:
-        """An announcement takes the place of its node's older one for that wallet id."""
+    def _add(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:
+        """Add an announcement, replacing its node's earlier one for the same wallet id."""
         terms, header = terms_of(message), message.header
         until_ms = min(
             header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else KEPT_MS)
@@ -206,59 +210,61 @@ class PolicyForwarder:
         new = _Announced(terms, message, until_ms, None if old is None else old.ended)
         new.is_written = is_written or (old is not None and old.is_written)
         kept = self._announced.get(header.sender, [])
-        kept = [*(one for one in kept if one.terms.wallet_id != terms.wallet_id), new]
+        kept = [*(other for other in kept if other.terms.wallet_id != terms.wallet_id), new]
         while len(kept) > MAX_ANNOUNCED or sum(map(_size, kept)) > MAX_KEPT_BYTES:
             kept = kept[1:]
         self._keep_only(header.sender, kept)
 
     def _keep_only(self, node: bytes, kept: list[_Announced]) -> None:
-        """What people said of a change goes with its announcement."""
-        for gone in {one.terms.id for one in self._announced.get(node, ())} - {one.terms.id for one in kept}:
+        """Replace a node's announcements, and drop the replies to those that were removed."""
+        for gone in {announced.terms.id for announced in self._announced.get(node, ())} - {
+            announced.terms.id for announced in kept
+        }:
             self._mailbox.drop(Kind.POLICY_CONSENT, gone)
         self._announced[node] = kept
 
-    def _words(self, one: _Announced) -> Mapping[bytes, Mail]:
-        return self._mailbox.about(Kind.POLICY_CONSENT, one.terms.id)
+    def _replies(self, announced: _Announced) -> Mapping[bytes, Mail]:
+        return self._mailbox.about(Kind.POLICY_CONSENT, announced.terms.id)
 
-    def _said(self, message: Message, turn: Turn) -> None:
-        """A person's newest word of a change is kept, so that a node that is away hears of it too."""
+    def _store_reply(self, message: Message, turn: Turn) -> None:
+        """Keep an approver's latest reply to a change, so that its node gets the reply even if it is offline now."""
         body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
-        found = self._find(body.change_id)
-        if found is None or found.terms.node != body.node or self._roster.person(sender) is None:
+        announced = self._find(body.change_id)
+        if announced is None or announced.terms.node != body.node or self._roster.person(sender) is None:
             return
         self._mailbox.put(message, body.change_id)
         kept = [change for node, change, who in self._vetoes if (node, who) == (body.node, sender)]
-        waits = body.node in self._offline and found.ended is None and not body.yes
+        waits = body.node in self._offline and announced.ended is None and not body.yes
         if waits and body.change_id not in kept and len(kept) < MAX_VETOES:
             veto = ConsentRecord(turn.now.wall_ms, body.change_id, sender, yes=False, letter=message.signed)
-            turn.store(veto, found.terms.wallet_id)
+            turn.store(veto, announced.terms.wallet_id)
 
     def _received(self, message: Message) -> list[bytes]:
-        """A node has a person's consent: the person is told."""
+        """Store a node's receipt for a consent, and return the approver to relay it to."""
         body = message.body
         assert isinstance(body, PolicyReceipt)
         if self._roster.person(body.person) is None:
-            raise BadMessage("change-stranger", "a receipt for nobody of this cluster")
-        found = self._find(body.change_id)
+            raise BadMessage("change-stranger", "the receipt is for an approver who is not in the roster")
+        announced = self._find(body.change_id)
         if (
-            found is not None
-            and found.terms.node == message.header.sender
-            and body.person in self._words(found)
+            announced is not None
+            and announced.terms.node == message.header.sender
+            and body.person in self._replies(announced)
         ):
-            self._words(found)[body.person].receipts[found.terms.node] = message
+            self._replies(announced)[body.person].receipts[announced.terms.node] = message
         return [body.person]
 
     def _ended(self, message: Message, turn: Turn) -> list[bytes]:
-        """A node says how its change ended; who else than the nodes is told: the people who said something of it."""
+        """Note that a node's change has ended, and return the approvers who replied to it, to be notified."""
         body = message.body
         assert isinstance(body, PolicyEnded)
-        node, found = message.header.sender, self._find(body.change_id)
+        node, announced = message.header.sender, self._find(body.change_id)
         is_written = any(key[:2] == (node, body.change_id) for key in self._vetoes)
         people: list[bytes] = []
-        if found is not None and found.terms.node == node:
-            is_written |= found.is_written and found.ended is None
-            found.ended, people = found.ended or message, list(self._words(found))
+        if announced is not None and announced.terms.node == node:
+            is_written |= announced.is_written and announced.ended is None
+            announced.ended, people = announced.ended or message, list(self._replies(announced))
         if is_written:
             turn.store(
                 ChangeEnded(turn.now.wall_ms, body.change_id, body.code, body.by), message.header.wallet_id
@@ -267,19 +273,26 @@ class PolicyForwarder:
 
     def _find(self, change_id: bytes) -> _Announced | None:
         return next(
-            (one for kept in self._announced.values() for one in kept if one.terms.id == change_id), None
+            (
+                announced
+                for kept in self._announced.values()
+                for announced in kept
+                if announced.terms.id == change_id
+            ),
+            None,
         )
 
     def _forget_old(self, turn: Turn) -> None:
         for node, kept in list(self._announced.items()):
-            # What people said of an offline node's change waits for its next visit, however late that is.
+            # Replies to an air-gapped signer's change are kept until its next round trip, however late that is.
             waits = node in self._offline
-            good = (
-                one
-                for one in kept
-                if one.until_ms >= turn.now.wall_ms or (waits and self._words(one) and not one.ended)
+            live = (
+                announced
+                for announced in kept
+                if announced.until_ms >= turn.now.wall_ms
+                or (waits and self._replies(announced) and not announced.ended)
             )
-            self._keep_only(node, list(good))
+            self._keep_only(node, list(live))
 
     def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
         relay = PolicyRelay(int(message.header.kind), message.signed)

@@ -1,4 +1,4 @@
-"""Who was heard lately, started when, and speaks which versions: what the coordinator knows of the nodes."""
+"""Tracks each peer's last message, last start and protocol versions."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from cluster.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMes
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
-"""Somebody not heard for this long counts as unreachable."""
+"""A peer that has sent nothing for this long counts as unreachable."""
 
 MAX_WRONG_CLOCKS = 16
-"""Of so many nodes clients are told that their clocks are wrong: each adds a letter to what they are told."""
+"""The maximum number of nodes reported to clients for a wrong clock. Each adds a signed heartbeat to the status."""
 
 
 @dataclass(slots=True)
@@ -27,7 +27,7 @@ class _Seen:
 
 
 class Presence:
-    """Kept in memory only; times are on the monotonic clock."""
+    """The liveness and versions of the coordinator's peers, in memory only. Times are monotonic."""
 
     def __init__(self, schemes: tuple[str, ...]) -> None:
         self._schemes = schemes
@@ -35,7 +35,7 @@ class Presence:
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
-        """Keep a node's heartbeat while it proves that its clock, or this one, is too wrong for letters to count."""
+        """Keep a node's heartbeat if it shows a clock offset so large that messages expire on arrival."""
         if isinstance(message.body, Heartbeat):
             self._wrong_clocks.pop(message.header.sender, None)
             is_wrong = abs(message.body.clock_ms - wall_ms) > MESSAGE_LIFE_MS
@@ -43,11 +43,11 @@ class Presence:
                 self._wrong_clocks[message.header.sender] = message.signed
 
     def wrong_clock(self, who: bytes) -> SignedMessage | None:
-        """The heartbeat that proves it, for clients."""
+        """Return the signed heartbeat that shows a node's wrong clock, or None."""
         return self._wrong_clocks.get(who)
 
     def heard(self, who: bytes, boot_id: bytes, now_ms: int) -> bool:
-        """Note that somebody spoke; True when it is a start that was not known (a new boot id)."""
+        """Note a message from a peer. Return True if its boot id shows a new start."""
         seen = self._seen.get(who)
         if seen is not None and now_ms - seen.started_at_ms < RESTART_EVERY_MS:
             seen.heard_at_ms = now_ms
@@ -59,38 +59,43 @@ class Presence:
         return False
 
     def greeted(self, who: bytes, hello: Hello) -> str:
-        """Take a Hello into account; returns what does not fit our versions, both named, or an empty string."""
+        """Store a peer's `Hello`. Return a description of any version mismatch, naming both versions, or ""."""
         seen = self._seen[who]
         seen.hello = hello
         seen.mismatch = ""
         if hello.protocol != PROTOCOL_VERSION:
-            seen.mismatch = f"protocol {hello.protocol}, and this coordinator speaks {PROTOCOL_VERSION}"
+            seen.mismatch = (
+                f"the peer uses protocol {hello.protocol}; this coordinator uses {PROTOCOL_VERSION}"
+            )
         elif hello.schemes != self._schemes:
-            seen.mismatch = f"schemes {', '.join(hello.schemes)}, and ours are {', '.join(self._schemes)}"
+            seen.mismatch = (
+                f"the peer uses schemes {', '.join(hello.schemes)}; "
+                f"this coordinator uses {', '.join(self._schemes)}"
+            )
         return seen.mismatch
 
     def hello(self, who: bytes) -> Hello | None:
-        """The newest Hello of this start, if there was one."""
+        """Return the peer's latest `Hello` since it started, or None."""
         seen = self._seen.get(who)
         return seen.hello if seen is not None else None
 
     def may_bring(self, wallet_id: bytes, roster: Roster) -> bool:
-        """Whether a wallet that is not here may still come: a node names it, or has not said what it has."""
+        """Return True if a node may yet restore this wallet, because it lists the wallet or has sent no `Hello`."""
         hellos = [self.hello(node.identity) for node in roster.nodes]
         return any(
             hello is None or any(state.wallet_id == wallet_id for state in hello.wallets) for hello in hellos
         )
 
     def mismatched(self, who: bytes) -> bool:
-        """Whether it speaks versions that must not share a session with ours."""
+        """Return True if the peer's protocol or scheme versions differ from ours."""
         seen = self._seen.get(who)
         return seen is not None and bool(seen.mismatch)
 
     def serves(self, who: bytes, now_ms: int) -> bool:
-        """Whether it is there, and may share a session with others."""
+        """Return True if the peer is online and its versions match ours."""
         return self.online(who, now_ms) and not self.mismatched(who)
 
     def online(self, who: bytes, now_ms: int) -> bool:
-        """Whether it was heard lately."""
+        """Return True if the peer sent a message within SILENT_AFTER_MS."""
         seen = self._seen.get(who)
         return seen is not None and now_ms - seen.heard_at_ms <= SILENT_AFTER_MS

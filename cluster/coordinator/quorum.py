@@ -1,4 +1,4 @@
-"""Who signs together: a set that satisfies the conditions of all its members, the fastest such first."""
+"""Finds a set of signers that meets the conditions of all its members, preferring the fastest nodes."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from msgspec import Struct
 from policy.quorum import Conditions, Seat
 
 MAX_SEARCHED = 8
-"""With no more candidates than this every set is tried before saying that there is none."""
+"""With at most this many candidates, an exhaustive search follows if the greedy one fails."""
 
 
 class Candidate(Struct, frozen=True):
-    """A node that is ready: its seat in a quorum, its conditions on its fellow signers, and whom it doubts."""
+    """A node that is ready to sign: its seat, its conditions on the other signers, and the nodes that it distrusts."""
 
     node: bytes
     seat: Seat
@@ -23,44 +23,44 @@ class Candidate(Struct, frozen=True):
 
 
 def choose(candidates: list[Candidate], t: int) -> tuple[bytes, ...] | None:
-    """The first set, in the order given, of at least t whose members' conditions all hold; None if none was found.
+    """Return a set of at least `t` candidates whose conditions all hold, preferring earlier ones, or None.
 
-    Grows from the fastest t by what its members lack; a member that can never be satisfied by those present is
-    left out and the search starts again, so it ends after at most len(candidates) rounds. Where that finds nothing
-    and there are few, every set is tried.
+    The search starts with the first `t` and adds candidates that meet their conditions. If a member cannot be
+    satisfied, one candidate is dropped and the search restarts, so it ends within len(candidates) rounds. If
+    that fails and there are at most MAX_SEARCHED candidates, every set is tried.
     """
     pool = list(candidates)
     while len(pool) >= t:
         chosen = pool[:t]
-        unhappy = _grow(chosen, pool)
-        if unhappy is None:
+        unsatisfied = _grow(chosen, pool)
+        if unsatisfied is None:
             return _nodes(chosen)
-        pool.remove(_spoiler(unhappy, chosen, pool))
-    return _searched(candidates, t) if len(candidates) <= MAX_SEARCHED else None
+        pool.remove(_to_drop(unsatisfied, chosen, pool))
+    return _exhaustive_search(candidates, t) if len(candidates) <= MAX_SEARCHED else None
 
 
 def choose_exact(
     candidates: Mapping[int, Candidate], quorums: Iterable[frozenset[int]], nodes: frozenset[int]
 ) -> frozenset[int] | None:
-    """The first of these quorums whose nodes are all candidates, each content with the others; None without one.
+    """Return the first quorum whose nodes are all candidates and meet each other's conditions, or None.
 
     Args:
-        candidates: by participant.
-        nodes: the participants that are nodes; the others of a quorum have no conditions.
+        candidates: the ready nodes, by participant index.
+        nodes: the participants that are nodes. The others have no conditions.
     """
     for quorum in quorums:
         members = quorum & nodes
         if members <= candidates.keys():
             chosen = [candidates[participant] for participant in sorted(members)]
-            if not any(_lacks(candidate, chosen) for candidate in chosen):
+            if not any(_is_unsatisfied(candidate, chosen) for candidate in chosen):
                 return quorum
     return None
 
 
-def _searched(candidates: list[Candidate], t: int) -> tuple[bytes, ...] | None:
+def _exhaustive_search(candidates: list[Candidate], t: int) -> tuple[bytes, ...] | None:
     for size in range(t, len(candidates) + 1):
         for chosen in combinations(candidates, size):
-            if not any(_lacks(candidate, list(chosen)) for candidate in chosen):
+            if not any(_is_unsatisfied(candidate, list(chosen)) for candidate in chosen):
                 return _nodes(list(chosen))
     return None
 
@@ -70,44 +70,44 @@ def _nodes(chosen: list[Candidate]) -> tuple[bytes, ...]:
 
 
 def _grow(chosen: list[Candidate], pool: list[Candidate]) -> Candidate | None:
-    """Add to `chosen` until everyone in it is content; else return one whom nobody left could content."""
+    """Extend `chosen` from `pool` until all conditions hold. Return a member that cannot be satisfied, or None."""
     while True:
-        unhappy = next((c for c in chosen if _lacks(c, chosen)), None)
-        if unhappy is None or _doubted(unhappy, chosen):
-            return unhappy
+        unsatisfied = next((c for c in chosen if _is_unsatisfied(c, chosen)), None)
+        if unsatisfied is None or _distrusted(unsatisfied, chosen):
+            return unsatisfied
         rest = [candidate for candidate in pool if candidate not in chosen]
-        fitting = [candidate for candidate in rest if _helps(candidate, unhappy, chosen)]
+        fitting = [candidate for candidate in rest if _helps(candidate, unsatisfied, chosen)]
         if not fitting:
-            return unhappy
+            return unsatisfied
         chosen.append(fitting[0])
 
 
-def _helps(candidate: Candidate, unhappy: Candidate, chosen: list[Candidate]) -> bool:
-    """Whether adding one brings a quorum nearer to what one of its members demands."""
+def _helps(candidate: Candidate, unsatisfied: Candidate, chosen: list[Candidate]) -> bool:
+    """Return True if adding the candidate brings the quorum closer to meeting a member's conditions."""
     roles = {other.seat.role for other in chosen}
-    missing = set(unhappy.conditions.roles) - roles
-    lonely = [never for never in unhappy.conditions.never_only if roles <= never]
+    missing = set(unsatisfied.conditions.roles) - roles
+    forbidden_alone = [never for never in unsatisfied.conditions.never_only if roles <= never]
     if missing:
         return candidate.seat.role in missing
-    if lonely:
-        return candidate.seat.role not in lonely[0]
-    return len(chosen) < unhappy.conditions.need_nodes
+    if forbidden_alone:
+        return candidate.seat.role not in forbidden_alone[0]
+    return len(chosen) < unsatisfied.conditions.need_nodes
 
 
-def _lacks(candidate: Candidate, chosen: list[Candidate]) -> bool:
+def _is_unsatisfied(candidate: Candidate, chosen: list[Candidate]) -> bool:
     faults = candidate.conditions.faults([other.seat for other in chosen])
-    return bool(_doubted(candidate, chosen)) or any(True for _ in faults)
+    return bool(_distrusted(candidate, chosen)) or any(True for _ in faults)
 
 
-def _doubted(candidate: Candidate, chosen: list[Candidate]) -> list[Candidate]:
-    """With whom of these a candidate does not sign."""
+def _distrusted(candidate: Candidate, chosen: list[Candidate]) -> list[Candidate]:
+    """Return the chosen nodes that this candidate refuses to sign with."""
     return [other for other in chosen if other.node in candidate.doubts]
 
 
-def _spoiler(unhappy: Candidate, chosen: list[Candidate], pool: list[Candidate]) -> Candidate:
-    """Who is left out when a node is not content: of two that do not sign together, the one with more such pairs."""
+def _to_drop(unsatisfied: Candidate, chosen: list[Candidate], pool: list[Candidate]) -> Candidate:
+    """Return the candidate to drop: the unsatisfied node or one that it distrusts, whichever has more conflicts."""
 
     def pairs(one: Candidate) -> int:
         return sum(one.node in other.doubts or other.node in one.doubts for other in pool)
 
-    return max((unhappy, *_doubted(unhappy, chosen)), key=pairs)
+    return max((unsatisfied, *_distrusted(unsatisfied, chosen)), key=pairs)

@@ -1,9 +1,9 @@
-"""How a coordinator that has lost its memory, or is new, gets it back from the nodes.
+"""Restores a new or wiped coordinator's state from the nodes.
 
-Nodes say what they hold, it asks for what it lacks, a little at a time, and each desk believes only what proves
-itself: a wallet with every member's acknowledgement, a request with its client's signature, a word with its
-person's, an end with signatures that finish the transaction. A node that floods it is asked for no more than any
-other, and can have it keep nothing that an enrolled client did not sign, within that client's quota.
+Nodes list what they hold, and the coordinator requests what it lacks, a few items at a time. Everything is
+verified: a wallet by its members' acknowledgements, a request by its client's signature, a reply by its
+approver's signature, and a result by finalising the transaction. A flooding node is asked for no more than any
+other, and can make the coordinator store only what an enrolled client signed, within that client's quota.
 """
 
 from __future__ import annotations
@@ -34,44 +34,44 @@ from cluster.messages.kinds import (
 from cluster.messages.states import Stage, Told
 
 ASKED_AT_ONCE = 4
-"""How many things one node is asked for at a time."""
+"""The maximum number of items requested from one node at a time."""
 
 ANSWER_MS = 8_000
-"""How long a node has to answer before somebody else may be asked for the same."""
+"""How long a node has to send an item before another node may be asked for it."""
 
 FRESH_MS = 5_000
-"""What a node said of used addresses is passed on for so long: it may sign for others at any moment."""
+"""How long a node's report of used addresses is passed on to clients. It may sign for other clients at any time."""
 
 REPEAT_MS = 2_000
-"""When to look again whether something is still to be asked for."""
+"""The interval between checks for items that still need requesting."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """Who was asked for a thing, and until when nobody else is."""
+    """The node that was asked for an item, and the time until which no other node is asked."""
 
     node: bytes
     until_ms: int
 
 
 class RebuildingHandler:
-    """What nodes say they hold, and what they were asked for; in memory only."""
+    """Tracks, in memory, what each node holds and which items were requested from it."""
 
     def __init__(self, wallets: HeldWallets, signing: SigningHandler, people: PeopleHandler) -> None:
         self._wallets = wallets
         self._signing = signing
         self._people = people
         self._lists: dict[bytes, HeldList] = {}
-        self._said: dict[bytes, tuple[SignedMessage, int]] = {}
+        self._signed_lists: dict[bytes, tuple[SignedMessage, int]] = {}
         self._asked: dict[bytes, _Asked] = {}
         self._overdue: dict[bytes, list[bytes]] = {}
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle one such letter from a node; raises BadMessage when it proves nothing."""
+        """Handle a node's list of held items, or one item. Raise BadMessage if it is unsolicited or invalid."""
         match message.body:
             case HeldList() as held:
                 self._lists[message.header.sender] = held
-                self._said[message.header.sender] = message.signed, turn.now.monotonic_ms
+                self._signed_lists[message.header.sender] = message.signed, turn.now.monotonic_ms
                 self._wallets.receive_used(message.header.sender, held.wallets, turn)
             case HeldWallet() as held:
                 self._was_asked(message.header.wallet_id, message)
@@ -88,75 +88,79 @@ class RebuildingHandler:
             case HeldFinal() as final:
                 self._signing.held.final(message, final, turn)
             case _:
-                raise BadMessage("letter-kind", "it is none of what nodes hold")
+                raise BadMessage("letter-kind", "unexpected message kind for a restore")
         self._ask(turn)
 
     def remind(self, node: bytes, hello: Hello, turn: Turn) -> None:
-        """A node says what it holds only once; its Hello shows whether that, or a wallet, was lost on the way."""
-        complete = [one.wallet_id for one in hello.wallets if one.stage == Stage.COMPLETE]
-        if complete and node not in self._said:
+        """Use a node's `Hello` to detect that its list of held items, sent only once, or a wallet was lost in
+        transit.
+        """
+        complete = [item.wallet_id for item in hello.wallets if item.stage == Stage.COMPLETE]
+        if complete and node not in self._signed_lists:
             turn.send(Kind.HELD_ASK, node, HeldAsk((), ()))
         held = self._lists.get(node, HeldList((), ()))
-        lost = [HeldWalletId(one, 0, 0) for one in complete if self._wallets.lacks(one)]
-        if lost and not any(self._wallets.lacks(one.wallet_id) for one in held.wallets):
+        lost = [HeldWalletId(item, 0, 0) for item in complete if self._wallets.lacks(item)]
+        if lost and not any(self._wallets.lacks(item.wallet_id) for item in held.wallets):
             self._lists[node] = HeldList(tuple(lost), held.requests)
 
     def vouch(self, question: Message, turn: Turn) -> None:
-        """Pass on to a client what each node signed of used addresses just now, or have it say that for the next time.
+        """Send a client each node's fresh signed report of used addresses, and ask nodes to renew stale ones.
 
-        A node of release 1 says nothing to that.
+        A node on release 1 ignores the renewal request.
         """
-        for node, (said, heard_at_ms) in self._said.items():
+        for node, (signed, heard_at_ms) in self._signed_lists.items():
             if turn.now.monotonic_ms - heard_at_ms > FRESH_MS:
                 turn.send(Kind.HELD_ASK, node, HeldAsk((), ()))
             else:
-                word = NodeStatus(node, "online", None, heard=said)
-                turn.reply(question, Kind.STATUS, Status(Told.RUNNING, (), (word,)))
+                status = NodeStatus(node, "online", None, heard=signed)
+                turn.reply(question, Kind.STATUS, Status(Told.RUNNING, (), (status,)))
 
     def tick(self, turn: Turn) -> int | None:
-        """Ask again for what did not come; when to come again."""
+        """Request overdue items again, and return the next wake-up time."""
         now_ms = turn.now.monotonic_ms
-        late = {thing: one.node for thing, one in self._asked.items() if one.until_ms <= now_ms}
-        for thing, node in late.items():
-            if any(one.wallet_id == thing for one in self._lists[node].wallets):
-                # Its next Hello names the wallet again, so all others come first.
+        late = {item_id: entry.node for item_id, entry in self._asked.items() if entry.until_ms <= now_ms}
+        for item_id, node in late.items():
+            if any(entry.wallet_id == item_id for entry in self._lists[node].wallets):
+                # Its next Hello will list the wallet again, so move this node behind the others.
                 self._lists[node] = self._lists.pop(node)
-            self._forget(node, thing)
-            del self._asked[thing]
-            self._overdue[node] = [*self._overdue.get(node, ()), thing][-ASKED_AT_ONCE:]
+            self._forget(node, item_id)
+            del self._asked[item_id]
+            self._overdue[node] = [*self._overdue.get(node, ()), item_id][-ASKED_AT_ONCE:]
         self._ask(turn)
         return now_ms + REPEAT_MS if self._asked else None
 
-    def _was_asked(self, thing: bytes, message: Message) -> None:
-        """One answer is taken for each question, also a late one: a slow line may bring no other."""
-        node, asked = message.header.sender, self._asked.get(thing)
+    def _was_asked(self, item_id: bytes, message: Message) -> None:
+        """Allow one reply per request, even a late one, which may be all that a slow connection delivers."""
+        node, asked = message.header.sender, self._asked.get(item_id)
         if asked is not None and asked.node == node:
-            del self._asked[thing]
-        elif thing in self._overdue.get(node, ()):
-            self._overdue[node].remove(thing)
+            del self._asked[item_id]
+        elif item_id in self._overdue.get(node, ()):
+            self._overdue[node].remove(item_id)
         else:
-            raise BadMessage("held-unasked", "nobody asked this node for it")
-        self._forget(node, thing)
+            raise BadMessage("held-unasked", "the item was not requested from this node")
+        self._forget(node, item_id)
 
-    def _forget(self, node: bytes, thing: bytes) -> None:
-        """This node is not asked for it again, unless it names it once more."""
+    def _forget(self, node: bytes, item_id: bytes) -> None:
+        """Stop asking this node for an item, unless it lists the item again."""
         held = self._lists[node]
         self._lists[node] = HeldList(
-            tuple(one for one in held.wallets if one.wallet_id != thing),
-            tuple(one for one in held.requests if one != thing),
+            tuple(entry for entry in held.wallets if entry.wallet_id != item_id),
+            tuple(entry for entry in held.requests if entry != item_id),
         )
 
     def _ask(self, turn: Turn) -> None:
-        """Ask each node for what it has and nobody was asked for: wallets first, as requests need them."""
+        """Ask each node for missing items that are not yet requested. Wallets come first, since requests need them."""
         for node, held in self._lists.items():
-            room = max(0, ASKED_AT_ONCE - sum(one.node == node for one in self._asked.values()))
-            lacking = [one.wallet_id for one in held.wallets if self._wallets.lacks(one.wallet_id)]
-            wallets = [one for one in lacking if one not in self._asked][:room]
+            free_slots = max(0, ASKED_AT_ONCE - sum(entry.node == node for entry in self._asked.values()))
+            lacking = [entry.wallet_id for entry in held.wallets if self._wallets.lacks(entry.wallet_id)]
+            wallets = [entry for entry in lacking if entry not in self._asked][:free_slots]
             wanted = [
-                one for one in held.requests if one not in self._asked and not self._signing.jobs.knows(one)
+                entry
+                for entry in held.requests
+                if entry not in self._asked and not self._signing.jobs.knows(entry)
             ]
-            requests = [] if lacking else wanted[:room]
-            for thing in (*wallets, *requests):
-                self._asked[thing] = _Asked(node, turn.now.monotonic_ms + ANSWER_MS)
+            requests = [] if lacking else wanted[:free_slots]
+            for item_id in (*wallets, *requests):
+                self._asked[item_id] = _Asked(node, turn.now.monotonic_ms + ANSWER_MS)
             if wallets or requests:
                 turn.send(Kind.HELD_ASK, node, HeldAsk(tuple(wallets), tuple(requests)))

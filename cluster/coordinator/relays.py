@@ -1,4 +1,6 @@
-"""What the coordinator passes on whole: freezes, heartbeats, clocks, trials and swaps. In memory only."""
+"""Relays for messages that the coordinator forwards unchanged and never stores: freezes, heartbeats, clocks,
+trials and swaps.
+"""
 
 from __future__ import annotations
 
@@ -28,36 +30,38 @@ from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 
 MAX_KEPT = 8
-"""Of how many wallets one issuer's freeze is kept."""
+"""The maximum number of wallets for which one issuer's freeze is kept."""
 
 
 class FreezeForwarder:
-    """Carries freezes to nodes, and receipts back. An issuer says its freeze again, so none is written down."""
+    """Relays freezes to the nodes and their receipts back. Issuers repeat their freezes, so none is stored on disk."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
         self._roster = roster
         self._mailbox = mailbox
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on, whole; the receiver checks who signed it."""
+        """Relay a freeze or its receipt unchanged. The recipient verifies its signature."""
         body = message.body
         if isinstance(body, FreezeSaid):
-            self._said(message, body, turn)
+            self._receive_freeze(message, body, turn)
         elif isinstance(body, FreezeReceipt) and self._roster.role_of(body.issuer) in {"node", "person"}:
-            self._received(message, body, turn)
+            self._receive_receipt(message, body, turn)
         else:
-            raise BadMessage("freeze-stranger", "a receipt for nobody of this cluster")
+            raise BadMessage(
+                "freeze-stranger", "the receipt's issuer is not a node or approver in the roster"
+            )
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """A node started, or came back: it hears of every freeze that is still good."""
-        for said in self._mailbox.of(Kind.FREEZE).values():
-            for frozen in said.values():
+        """Send every unexpired freeze to a node that restarted or reconnected."""
+        for by_issuer in self._mailbox.of(Kind.FREEZE).values():
+            for frozen in by_issuer.values():
                 if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
                     self._relay(frozen.letter, node, turn)
 
-    def _said(self, message: Message, said: FreezeSaid, turn: Turn) -> None:
+    def _receive_freeze(self, message: Message, freeze: FreezeSaid, turn: Turn) -> None:
         issuer, wallet_id = message.header.sender, message.header.wallet_id
-        old = self._find(issuer, wallet_id, said.freeze_id)
+        old = self._find(issuer, wallet_id, freeze.freeze_id)
         frozen = self._mailbox.put(message, wallet_id)
         frozen.receipts = {} if old is None else old.receipts
         others = sorted(
@@ -73,7 +77,7 @@ class FreezeForwarder:
         for receipt in frozen.receipts.values():
             self._relay(receipt, issuer, turn)
 
-    def _received(self, message: Message, receipt: FreezeReceipt, turn: Turn) -> None:
+    def _receive_receipt(self, message: Message, receipt: FreezeReceipt, turn: Turn) -> None:
         frozen = self._find(receipt.issuer, message.header.wallet_id, receipt.freeze_id)
         if frozen is not None:
             frozen.receipts[message.header.sender] = message
@@ -81,8 +85,8 @@ class FreezeForwarder:
 
     def _find(self, issuer: bytes, wallet_id: bytes, freeze_id: bytes) -> Mail | None:
         mail = self._mailbox.about(Kind.FREEZE, wallet_id).get(issuer)
-        said = None if mail is None else mail.letter.body
-        return mail if isinstance(said, FreezeSaid) and said.freeze_id == freeze_id else None
+        freeze = None if mail is None else mail.letter.body
+        return mail if isinstance(freeze, FreezeSaid) and freeze.freeze_id == freeze_id else None
 
     def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
         if addressee == message.header.sender:
@@ -92,17 +96,18 @@ class FreezeForwarder:
 
 
 LIVES_KEPT = 4
-"""Of how many boot ids of one node the newest heartbeat is kept: two that live at once must both be seen."""
+"""The number of boot ids per node whose latest heartbeat is kept, so that two running copies are both seen."""
 
 ANSWER_AFTER_MS = 250
-"""How long the answer to a heartbeat waits, so that two nodes that beat together hear each other whichever is first.
+"""The delay before answering a heartbeat, so that two nodes that send at the same time see each other in either
+order.
 
-Answered at once, each would lose a heartbeat of the other whenever they change places.
+With an immediate answer, each would miss one of the other's heartbeats whenever their order changed.
 """
 
 
 class HeadForwarder:
-    """Keeps each node's newest heartbeats, and gives a node that speaks those of the others, a few letters at most."""
+    """Keeps each node's latest heartbeats, and answers a heartbeat with those of the other nodes."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
@@ -111,11 +116,11 @@ class HeadForwarder:
         self._answer_at_ms: dict[bytes, int] = {}
 
     def newest(self, node: bytes) -> SignedMessage | None:
-        """A node's newest heartbeat, if there was one."""
+        """Return a node's latest signed heartbeat, or None."""
         return next(reversed(self._newest.get(node, {}).values()), None)
 
     def _beat(self, message: Message, turn: Turn) -> None:
-        """Keep a heartbeat; its answer follows shortly."""
+        """Keep a heartbeat and schedule its answer."""
         node = message.header.sender
         kept = self._newest.setdefault(node, {})
         kept.pop(message.header.boot_id, None)
@@ -125,14 +130,14 @@ class HeadForwarder:
         self._answer_at_ms.setdefault(node, turn.now.monotonic_ms + ANSWER_AFTER_MS)
 
     def tick(self, turn: Turn) -> int | None:
-        """Answer the heartbeats that have waited; when to come again, on the monotonic clock."""
+        """Answer the heartbeats that are due, and return the next monotonic wake-up time."""
         for node in [node for node, at_ms in self._answer_at_ms.items() if at_ms <= turn.now.monotonic_ms]:
             del self._answer_at_ms[node]
             self._answer(node, turn)
         return min(self._answer_at_ms.values(), default=None)
 
     def _answer(self, node: bytes, turn: Turn) -> None:
-        """Give a node the heartbeats that it has not been given."""
+        """Send a node the other nodes' heartbeats that it has not yet received."""
         others = [signed for other in self._nodes if other != node for signed in self._beats(other)]
         given = self._given.get(node, set())
         due = [signed for signed in others if signed.signature not in given]
@@ -144,7 +149,7 @@ class HeadForwarder:
         return list(self._newest.get(node, {}).values())
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Keep a heartbeat; pass a question for heads on to every other node, and an answer to the asker."""
+        """Keep a heartbeat, relay a log head query to all other nodes, or relay a reply to the node that asked."""
         body = message.body
         if isinstance(body, Heartbeat):
             self._beat(message, turn)
@@ -154,36 +159,39 @@ class HeadForwarder:
         elif isinstance(body, HeadSaid) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
-            raise BadMessage("head-stranger", "no node of this cluster asked")
+            raise BadMessage("head-stranger", "the reply is addressed to a node that is not in the roster")
         relay = HeadRelay(int(message.header.kind), message.signed)
         for node in addressees:
             turn.send(Kind.HEAD_RELAY, node, relay)
 
 
 class ClockForwarder:
-    """Carries a node's question to every other node, and an answer to the asker."""
+    """Relays a node's clock query to all other nodes, and their replies back."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on, whole; the receiver checks who signed it."""
+        """Relay a clock query or reply unchanged. The recipient verifies its signature."""
         body = message.body
         if isinstance(body, ClockAsk):
             addressees = [node for node in self._nodes if node != message.header.sender]
         elif isinstance(body, ClockSaid) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
-            raise BadMessage("clock-stranger", "no node of this cluster asked for the time")
+            raise BadMessage(
+                "clock-stranger", "the clock reply is addressed to a node that is not in the roster"
+            )
         relay = ClockRelay(int(message.header.kind), message.signed)
         for node in addressees:
             turn.send(Kind.CLOCK_RELAY, node, relay)
 
 
 class TrialForwarder:
-    """Carries a client's trial to every node, and what a node says of it to the asker.
+    """Relays a client's trial to every node, and their replies back.
 
-    Each may be as large as a request, and goes to all: so a client has no more of them than a node would answer.
+    A trial can be as large as a request and goes to all nodes, so each client is held to the quota that nodes
+    apply.
     """
 
     def __init__(self, roster: Roster, request_store: HasQuota) -> None:
@@ -191,35 +199,37 @@ class TrialForwarder:
         self._tries = Tries(request_store)
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on, whole; the receiver checks who signed it."""
+        """Relay a trial or its reply unchanged. The recipient verifies its signature."""
         header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
         if isinstance(body, TrialSaid):
             if self._roster.client(body.client) is None:
-                raise BadMessage("trial-stranger", "no client of this cluster asked")
+                raise BadMessage(
+                    "trial-stranger", "the reply is addressed to a client that is not in the roster"
+                )
             addressees = [body.client]
         elif not self._tries.one_more(header.sender, turn.now.wall_ms):
             turn.reply(message, Kind.BUSY, Busy(60_000))
             return
-        for one in addressees:
+        for addressee in addressees:
             relay = TrialRelay(message.signed)
-            turn.send_about(header, Kind.TRIAL_RELAY, one, relay)
+            turn.send_about(header, Kind.TRIAL_RELAY, addressee, relay)
 
 
 class SwapForwarder:
-    """Carries a client's question for swaps to the node that it names, and the answer back."""
+    """Relays a client's swap query to the node that it names, and the reply back."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Pass a letter on, whole; the receiver checks who signed it."""
+        """Relay a swap query or reply unchanged. The recipient verifies its signature."""
         header, body = message.header, message.body
         if isinstance(body, SwapsAsk) and self._roster.node(body.node) is not None:
             to = body.node
         elif isinstance(body, SwapsSaid) and self._roster.client(body.client) is not None:
             to = body.client
         else:
-            raise BadMessage("swaps-stranger", "it is for nobody of this cluster")
+            raise BadMessage("swaps-stranger", "the addressee is not in the roster")
         relay = SwapsRelay(message.signed)
         turn.send_about(header, Kind.SWAPS_RELAY, to, relay)

@@ -1,9 +1,10 @@
-"""A coordinator for the worst day: it gathers one rescue, which it asks for itself, and can do nothing else.
+"""An emergency coordinator that requests one rescue itself, collects its signatures, and does nothing else.
 
-It is a member of the roster that is no coordinator, a node or a client, in whose hands the owner still has a seed.
-Nodes hear it only where their own owners named it, and let it bring them nothing but rescues
-(`cluster.node.rescue_gate`).
-It keeps nothing on disk: should it stop, it asks again, and the owners' yes, which is to the spend, still counts.
+It runs under the identity of a node or client in the roster whose seed the owner still has. A node accepts it
+only if that node's owner named it, and then only for rescues (see `cluster.node.rescue_gate`).
+
+It stores nothing on disk. After a restart it makes the request again, and the owners' approvals still count
+because they refer to the spend.
 """
 
 from __future__ import annotations
@@ -22,22 +23,22 @@ from cluster.requests.subject import Subject, describe
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
-_HEARD = {
+_FROM_NODES = {
     Kind.HELLO, Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW,
     Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID, Kind.PERSON_RECEIPT,
     Kind.BUNDLE_ASK, Kind.RESERVED,
 }  # fmt: skip
-"""What it hears of nodes: all that a signature takes, what time it is, and that none of them is an older copy."""
+"""The kinds accepted from nodes: those needed for signing, clock checks and rollback detection."""
 
 _NOT_TO_NODES = {Kind.STATUS, Kind.PARTLY_SIGNED, Kind.HELD_ASK}
-"""What a client alone is told (here the party that gathers), and what only a true coordinator may ask."""
+"""The kinds never sent to nodes: those meant for the client, and those that only a real coordinator may send."""
 
-_OF_PEOPLE = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS}
-"""What it hears of people, whose yes the policy may ask: what it asks for, and what they say of it."""
+_FROM_APPROVERS = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS}
+"""The kinds accepted from approvers, whose approval a policy may require: their queries and their replies."""
 
 
 class RescueCoordinator(Coordinator):
-    """Gathers one rescue of one wallet."""
+    """A coordinator that collects the signatures for one rescue of one wallet."""
 
     def __init__(
         self, *, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, wallet: Wallet
@@ -52,9 +53,9 @@ class RescueCoordinator(Coordinator):
         self.request_id = NO_ID
 
     def ask(self, psbt: bytes, now: Now, entropy: bytes, *, life_ms: int) -> tuple[Subject, Step]:
-        """Ask for the rescue, once; BadRequest when the PSBT makes no sense."""
+        """Request the rescue. Raise BadRequest for an invalid PSBT, or ValueError on a second call."""
         if self.request_id != NO_ID:
-            raise ValueError("it has asked already, and asks for nothing else")
+            raise ValueError("a rescue coordinator makes only one request")
         turn = Turn(
             now, entropy, self.head, MessageSigner(self._identity, self.roster.cluster_id, self._boot_id)
         )
@@ -68,7 +69,7 @@ class RescueCoordinator(Coordinator):
 
     @property
     def job(self) -> Job | JobTrace | None:
-        """How the rescue stands, or how it ended."""
+        """The rescue's job while it is open, its trace once it has ended, or None before `ask`."""
         jobs = self.signing.jobs
         return jobs.whole.get(self.request_id) or jobs.ended.get(self.request_id)
 
@@ -85,14 +86,16 @@ class RescueCoordinator(Coordinator):
         return open_inner(signed, Kind.REQUEST)
 
     def _handle(self, message: Message, role: str, turn: Turn) -> None:
-        """Only nodes are heard, and people, and only about this rescue."""
-        heard = {"node": _HEARD, "person": _OF_PEOPLE}.get(role, set())
-        if message.header.kind not in heard:
-            raise BadMessage("rescue-only", f"no {message.header.kind.name} has a place in a rescue")
+        """Handle only the node and approver messages that a rescue needs."""
+        allowed = {"node": _FROM_NODES, "person": _FROM_APPROVERS}.get(role, set())
+        if message.header.kind not in allowed:
+            raise BadMessage(
+                "rescue-only", f"{message.header.kind.name} messages are not allowed in a rescue"
+            )
         super()._handle(message, role, turn)
 
     def _end(self, turn: Turn) -> Step:
-        """What it would tell its client it knows itself; its own node must not be told as if it were one."""
+        """Finish the step without its messages to the client, which would reach the node that shares this identity."""
         step = super()._end(turn)
         people = {person.identity for person in self.roster.people}
         return Step(

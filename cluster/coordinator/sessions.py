@@ -1,7 +1,7 @@
-"""How the coordinator orders sessions and puts partial signatures into one.
+"""Starts signing sessions and aggregates their partial signatures.
 
-Sessions follow ROAST: a node that answers wrongly is out, one that leaves a session unanswered is set aside until
-it gives it (`cluster.coordinator.choice`), and every try uses fresh nonces.
+Sessions follow ROAST. A node that sends an invalid reply is excluded, one that leaves a session unanswered is
+set aside until it replies (see `cluster.coordinator.choice`), and every attempt uses fresh nonces.
 """
 
 from __future__ import annotations
@@ -36,23 +36,23 @@ from cluster.requests.subject import Signed, Subject, ended
 from cluster.wallets.scheme import Blame, Signer
 
 MAX_HELD_SESSIONS = 4
-"""Of how many sessions of one request a node may tell a coordinator that forgot them."""
+"""The maximum number of sessions per request that one node may restore to the coordinator."""
 
 SESSION_LIFE_MS = 8_000
-"""How long the signers of an order have before a silent one is passed over."""
+"""How long an order's signers have to reply before the silent ones are skipped."""
 
 
 class Sessions:
-    """Who signs together, and what comes of it."""
+    """Runs the signing sessions of the coordinator's requests."""
 
-    def __init__(self, jobs: Jobs, choice: Choice, asking: Asking, voice: SigningReplies) -> None:
+    def __init__(self, jobs: Jobs, choice: Choice, asking: Asking, replies: SigningReplies) -> None:
         self._jobs = jobs
         self._choice = choice
         self._asking = asking
-        self._voice = voice
+        self._replies = replies
 
     def advance(self, job: Job, turn: Turn) -> None:
-        """Order a session if one is possible now; ask for the nonces that one would need."""
+        """Start a session if a quorum is ready, or else request the nonces that one needs."""
         if job.state != State.OPEN or job.current is not None or job.waits(turn.now):
             return
         for nodes in self._choice.tiers(job, turn.now):
@@ -61,13 +61,13 @@ class Sessions:
                 return
 
     def _gather(self, job: Job, nodes: list[bytes], turn: Turn) -> None:
-        """A quorum is among these: order it once it has nonces."""
+        """Start a session with a quorum among `nodes` if it has nonces, or else request them."""
         now = turn.now
         ready = [node for node in job.arrivals if node in nodes and job.has_nonces(node, now)]
         chosen = self._choice.quorum(job, ready, now)
         if chosen is not None and len(job.sessions) >= most_sessions(job.subject.wallet.charter):
             self.close(job, "sessions-exhausted", turn)
-            self._voice.send_to_client(job, job.subject.client, turn)
+            self._replies.send_to_client(job, job.subject.client, turn)
             return
         if chosen is not None:
             if not self._choice.awaits_better(job, chosen, now):
@@ -76,7 +76,7 @@ class Sessions:
         for node in nodes:
             if node not in ready and not job.nonces_follow(node, now):
                 job.asked_at_ms.setdefault(node, now.monotonic_ms)
-                self._voice.resend(Kind.NONCE_REQUEST, node, NonceRequest(len(job.sessions)), job, turn)
+                self._replies.resend(Kind.NONCE_REQUEST, node, NonceRequest(len(job.sessions)), job, turn)
 
     def _order(self, job: Job, chosen: frozenset[int], turn: Turn) -> None:
         subject = job.subject
@@ -99,55 +99,59 @@ class Sessions:
         self.begin(job, session, turn)
 
     def begin(self, job: Job, session: Session, turn: Turn) -> None:
-        """Order the members of a session; offline ones have answered before."""
+        """Send a session's order to the members that have not signed yet. Air-gapped members already have."""
         job.sessions.append(session)
         job.possible_since_ms = None
         for node in session.members:
             if node not in session.psigs:
-                self._voice.resend(Kind.ORDER, node, session.order, job, turn, session_id=session.session_id)
+                self._replies.resend(
+                    Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
+                )
         if session.is_complete:
             self._finish(job, session, turn)
-        elif job.untold:  # the order went first
-            self._voice.send_to_client(job, job.subject.client, turn)
+        elif job.untold:  # the client's update comes after the order
+            self._replies.send_to_client(job, job.subject.client, turn)
 
     def psigs(self, job: Job, message: Message, body: PartialSignatures, turn: Turn) -> None:
-        """A signer's answer to an order; with the last one the session ends."""
+        """Handle a signer's partial signatures, and finish the session once all have arrived."""
         node = message.header.sender
-        # The newest first: signers that give no nonces make the same session again when they are ordered again.
+        # Newest first: with plain keys, which have no nonces, a repeated order has the same session id.
         known = (s for s in reversed(job.sessions) if s.session_id == message.header.session_id)
         session = next(known, None)
         if session is None:
-            return  # it answers an order of this coordinator's earlier life: sessions end with the process
+            return  # it answers an order from before this coordinator restarted; sessions are not stored
         if node not in session.members:
-            raise BadMessage("session-unknown", "it answers an order that others were given")
+            raise BadMessage("session-unknown", "the sender is not a signer of this session")
         if node in job.culprits or session.is_complete:
-            return  # a proof for each repetition would fill the disk
+            return  # storing evidence for each repeat would fill the disk
         if len(body.psigs) != job.subject.count:
             self._convict(job, session, {node: ("psig-count", message.signed)}, turn)
             return
         first = session.psigs.get(node)
-        if first is not None:  # said before: whatever was to be looked at in it was
+        if first is not None:  # a repeat; the first copy was already checked
             if first[0] != body.psigs and job.subject.route.group.gives_nonces:
                 job.culprits[node] = "psig-twice"
-                self._write_down(job, node, (first[1], message.signed), turn)
+                self._store_complaint(job, node, (first[1], message.signed), turn)
             return
         session.psigs[node] = (body.psigs, message.signed)
         if session.is_complete:
             self._finish(job, session, turn)
-        elif not session.open:  # passed over, and here at last
-            self._look_through(job, session, turn)
+        elif not session.open:  # a late reply to an abandoned session
+            self._check_abandoned(job, session, turn)
 
-    def _look_through(self, job: Job, session: Session, turn: Turn) -> None:
-        """Of a session that will hardly end: who lied is out, and who answered owes nothing."""
-        guilty = self._liars(job, session)
+    def _check_abandoned(self, job: Job, session: Session, turn: Turn) -> None:
+        """Check an abandoned session's replies: exclude the signers of invalid ones, and clear the debts of the
+        rest.
+        """
+        guilty = self._invalid_signers(job, session)
         for node in session.psigs.keys() - guilty:
             job.settle(node, session.session_id)
-        lies = {node: ("psig-invalid", session.psigs[node][1]) for node in guilty - job.culprits.keys()}
-        if lies:
-            self._convict(job, session, lies, turn)
+        faults = {node: ("psig-invalid", session.psigs[node][1]) for node in guilty - job.culprits.keys()}
+        if faults:
+            self._convict(job, session, faults, turn)
 
-    def _liars(self, job: Job, session: Session) -> set[bytes]:
-        """Whose partial signatures, of those that are here, are invalid."""
+    def _invalid_signers(self, job: Job, session: Session) -> set[bytes]:
+        """Return the nodes whose partial signatures in this session are invalid."""
         charter = job.subject.wallet.charter
         given = {
             i: session.psigs[m.identity][0]
@@ -162,7 +166,7 @@ class Sessions:
         return set()
 
     def _finish(self, job: Job, session: Session, turn: Turn) -> None:
-        """All nodes of a session answered: put the parts into signatures, or keep them for the last signer."""
+        """Aggregate a session in which all nodes have signed, or store their parts for a cosigner who signs last."""
         charter, subject = job.subject.wallet.charter, job.subject
         parts = {
             i: session.psigs[m.identity][0]
@@ -184,15 +188,15 @@ class Sessions:
             signatures = subject.route.group.aggregate(session.signers, parts, tasks)
         except Blame as blame:
             guilty = {charter.members[index].identity for index in blame.culprits if index < charter.n}
-            lies = {identity: ("psig-invalid", session.psigs[identity][1]) for identity in guilty}
-            self._convict(job, session, lies, turn)
+            faults = {identity: ("psig-invalid", session.psigs[identity][1]) for identity in guilty}
+            self._convict(job, session, faults, turn)
             return
         session.open = False
         signed = Signed(signatures, tuple(s.participant for s in session.signers))
         self._finalise_or_close(job, signed, turn)
 
     def _finalise(self, job: Job, signed: Signed, turn: Turn) -> None:
-        """Finish the transaction and verify it whole; BadRequest when that cannot be."""
+        """Finalise and fully verify the transaction, then end the request. Raise BadRequest on failure."""
         transaction = job.subject.finalise(signed)
         self._end(job, Final(signed.signatures, signed.signers, transaction), turn)
 
@@ -209,31 +213,33 @@ class Sessions:
         turn.store(
             CosigningRecord(turn.now.wall_ms, job.subject.request_id, given), job.subject.wallet.wallet_id
         )
-        self._voice.send_to_client(job, job.subject.client, turn)
+        self._replies.send_to_client(job, job.subject.client, turn)
 
     def held_parts(self, job: Job, message: Message, held: HeldParts, turn: Turn) -> None:
-        """One node's part of a session that this coordinator forgot; with the last node's it stands again."""
+        """Accept a node's part of a session that this coordinator lost. The last node's part restores the session."""
         subject, session_id = job.subject, message.header.session_id
         me = subject.wallet.charter.participant(message.header.sender)
         signers = tuple(Signer(part.participant, part.pubnonces) for part in held.signers)
         participants = frozenset(signer.participant for signer in signers)
         outside = {signer for signer in signers if signer.participant not in subject.route.nodes}
-        sound = len(participants) == len(signers) and subject.route.admits(participants)
-        # Nonces that no outsider committed to would be parts that nobody could ever complete.
-        if not sound or not subject.route.outsiders or outside != set(subject.outside(participants)):
-            raise BadMessage("held-parts", "these make no quorum of this request in a wallet of outsiders")
+        is_valid = len(participants) == len(signers) and subject.route.admits(participants)
+        # Parts made with nonces that no cosigner committed to could never be completed.
+        if not is_valid or not subject.route.outsiders or outside != set(subject.outside(participants)):
+            raise BadMessage("held-parts", "the signers do not form a quorum with cosigners for this request")
         mine = next((part.psigs for part in held.signers if part.participant == me), ())
         if me is None or not _is_part(subject, signers, me, mine, session_id):
-            raise BadMessage("held-parts", "it is not this node's part of the session that it names")
+            raise BadMessage(
+                "held-parts", "the partial signatures are not this node's valid part of the named session"
+            )
         kept = job.held.setdefault(message.header.sender, {})
         kept[session_id] = (mine, message.signed)
         while len(kept) > MAX_HELD_SESSIONS:
             kept.pop(next(iter(kept)))
         if job.holds_until_ms is None:
             job.holds_until_ms = turn.now.monotonic_ms + SESSION_LIFE_MS
-        self._stand_again(job, session_id, signers, turn)
+        self._restore_session(job, session_id, signers, turn)
 
-    def _stand_again(self, job: Job, session_id: bytes, signers: tuple[Signer, ...], turn: Turn) -> None:
+    def _restore_session(self, job: Job, session_id: bytes, signers: tuple[Signer, ...], turn: Turn) -> None:
         charter = job.subject.wallet.charter
         members = tuple(charter.members[s.participant].identity for s in signers if s.participant < charter.n)
         if all(session_id in job.held.get(member, {}) for member in members):
@@ -241,21 +247,21 @@ class Sessions:
             self._finish(job, Session(session_id, members, signers, Order((), ()), 0, given), turn)
 
     def held_final(self, job: Job, held: HeldFinal, turn: Turn) -> None:
-        """How a request ended, as a node has it; BadMessage when that finishes nothing."""
+        """End a request with the signatures that a node holds. Raise BadMessage if they do not finalise it."""
         try:
             self._finalise(job, Signed(held.signatures, held.signers), turn)
         except BadRequest as bad:
             raise BadMessage("final-invalid", str(bad)) from None
 
     def cosigned(self, job: Job, message: Message, body: Cosigned, turn: Turn) -> None:
-        """A co-signer has signed, as the client says; with the last one the request ends."""
+        """Complete a request with the cosigners' signatures that its client submitted, or reject them if invalid."""
         try:
             signed = ended(job.subject, job.parts, body)
         except Blame:
-            self._voice.reject(message.header, "cosign-invalid", turn)
+            self._replies.reject(message.header, "cosign-invalid", turn)
             return
         except BadRequest as bad:
-            self._voice.reject(message.header, bad.code, turn)
+            self._replies.reject(message.header, bad.code, turn)
             return
         self._finalise_or_close(job, signed, turn)
 
@@ -266,14 +272,16 @@ class Sessions:
             self.close(job, bad.code, turn)
 
     def _end(self, job: Job, final: Final, turn: Turn) -> None:
-        """A request has its transaction; so have others for the same spend that still waited for outsiders."""
-        for one in (job, *self._jobs.waiting(job)):
-            self._end_one(one, final, turn)
+        """End this request, and any others for the same spend that were waiting for a cosigner, with the
+        transaction.
+        """
+        for affected in (job, *self._jobs.waiting(job)):
+            self._end_one(affected, final, turn)
 
     def _end_one(self, job: Job, final: Final, turn: Turn) -> None:
         subject = job.subject
         wallet = subject.wallet
-        kept = FinalRecord(
+        record = FinalRecord(
             turn.now.wall_ms,
             subject.request_id,
             final.signatures,
@@ -281,60 +289,62 @@ class Sessions:
             final.transaction,
             *subject.next_indexes,
         )
-        turn.store(kept, wallet.wallet_id)
-        self._voice.send_to_client(job, subject.client, turn)
+        turn.store(record, wallet.wallet_id)
+        self._replies.send_to_client(job, subject.client, turn)
         self._asking.ended(job, final, turn)
 
     def _convict(
-        self, job: Job, session: Session, lies: Mapping[bytes, tuple[str, SignedMessage]], turn: Turn
+        self, job: Job, session: Session, faults: Mapping[bytes, tuple[str, SignedMessage]], turn: Turn
     ) -> None:
-        """Remember who cheated, with the letters that prove it: the order's entries and the signed answer."""
+        """Exclude the misbehaving signers and store the evidence: the order's entries and their signed replies."""
         session.open = False
         proof = tuple(part for entry in session.order.entries for part in (entry.verdict, entry.nonces))
-        for identity, (code, answer) in lies.items():
+        for identity, (code, answer) in faults.items():
             if identity not in job.culprits:
                 job.culprits[identity] = code
-                self._write_down(job, identity, (*proof, answer), turn)
+                self._store_complaint(job, identity, (*proof, answer), turn)
         for node in session.psigs.keys() - job.culprits.keys():
             job.settle(node, session.session_id)
-        self._voice.send_to_client(job, job.subject.client, turn)
+        self._replies.send_to_client(job, job.subject.client, turn)
 
-    def _write_down(self, job: Job, node: bytes, proof: tuple[SignedMessage, ...], turn: Turn) -> None:
+    def _store_complaint(self, job: Job, node: bytes, proof: tuple[SignedMessage, ...], turn: Turn) -> None:
         job.nonces.pop(node, None)
-        kept = ComplaintRecord(turn.now.wall_ms, node, job.culprits[node], proof)
-        turn.store(kept, job.subject.wallet.wallet_id)
+        record = ComplaintRecord(turn.now.wall_ms, node, job.culprits[node], proof)
+        turn.store(record, job.subject.wallet.wallet_id)
 
     def lost(self, job: Job, node: bytes, turn: Turn, about: bytes = NO_ID) -> None:
-        """A node cannot end what it was ordered: nobody is to blame, but others come first now.
+        """Handle a node that cannot finish its session. It is not blamed, but other nodes are preferred from
+        now on.
 
-        Where it does not sign with another (`about`), that one comes last; a node that doubts two comes last itself.
+        If it refuses to sign with the node `about`, that node is set aside instead, unless it already distrusts
+        another.
         """
         job.nonces.pop(node, None)
         session = job.current
         doubts = {other for doubter, other in job.doubts if doubter == node}
-        if about in job.nodes:  # of a session that others gave up before, too
+        if about in job.nodes:  # even if the session was already abandoned
             job.doubts.add((node, about))
         if session is not None and node in session.members and node not in session.psigs:
             first = about in session.members and doubts <= {about}
             self.pass_over(job, session, [about if first else node], turn)
 
     def pass_over(self, job: Job, session: Session, nodes: Iterable[bytes], turn: Turn) -> None:
-        """A session is given up for these nodes' sake: they owe their answer from now on."""
+        """Abandon a session because of these nodes, which owe their reply from now on."""
         session.open = False
         for node in nodes:
             job.lose(node, session.session_id, turn.now)
-        self._look_through(job, session, turn)
+        self._check_abandoned(job, session, turn)
 
     @staticmethod
     def close(job: Job, code: str, turn: Turn) -> None:
-        """End a request without a signature, and remember why."""
+        """End a request without a signature, and store `code` as the reason."""
         turn.store(ClosedRecord(turn.now.wall_ms, job.subject.request_id, code), job.subject.wallet.wallet_id)
 
 
 def _is_part(
     subject: Subject, signers: Sequence[Signer], me: int, psigs: tuple[bytes, ...], session_id: bytes
 ) -> bool:
-    """Whether these are one signer's valid partial signatures of the session of this name."""
+    """Return True if `psigs` are participant `me`'s valid partial signatures for the session with this id."""
     counts = {len(psigs), *(len(signer.pubnonces) for signer in signers)}
     if counts != {subject.count} or not subject.route.group.gives_nonces:
         return False

@@ -240,9 +240,7 @@ def _psig_twice(case: _Case) -> Finding:
     assert isinstance(second.body, PartialSignatures)
     if origins[0] != origins[1] or first.body.psigs == second.body.psigs:
         raise NotProven("the replies are identical, or differ in signer or session")
-    return case.found(
-        first, "it sent two different replies in one session, and at most one of them can be valid"
-    )
+    return case.found(first, "it answered one session in two ways, and at most one of them can be right")
 
 
 def _nonces_invalid(case: _Case) -> Finding:
@@ -253,7 +251,7 @@ def _nonces_invalid(case: _Case) -> Finding:
     group = case.subject.route.group
     if not group.gives_nonces or group.takes_nonces(message.body.pubnonces):
         raise NotProven("the nonces are valid curve points")
-    return case.found(message, "its public nonces are not valid curve points")
+    return case.found(message, "its public nonces are no points of the curve")
 
 
 def _order_false(case: _Case) -> Finding:
@@ -278,11 +276,11 @@ def _order_false(case: _Case) -> Finding:
                 participant = subject.wallet.charter.participant(signed.header.sender)
                 ids += [] if participant is None else [participant]
                 continue
-            return case.found(message, f"entry {number} of its order is not a valid approval ({bad})")
+            return case.found(message, f"entry {number} of its order proves no approval ({bad})")
     if any(a >= b for a, b in pairwise(ids)):
-        return case.found(message, "the signers in its order are unsorted or include a duplicate")
+        return case.found(message, "the signers of its order are not in order, or one stands twice")
     if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-        return case.found(message, "the signers in its order do not form a quorum")
+        return case.found(message, "the signers of its order make no quorum")
     raise NotProven("every entry of the order is genuine")
 
 
@@ -294,11 +292,9 @@ def _final_false(case: _Case) -> Finding:
     try:
         transaction = case.subject.finalise(Signed(final.signatures, final.signers))
     except BadRequest as bad:
-        return case.found(
-            message, f"the signatures that it announced do not finalise the transaction ({bad})"
-        )
+        return case.found(message, f"the end that it said finishes nothing ({bad})")
     if transaction != final.transaction:
-        return case.found(message, "the transaction that it announced does not match its signatures")
+        return case.found(message, "the transaction that it said is not what these signatures finish")
     raise NotProven("the signatures finalise the transaction correctly")
 
 
@@ -315,11 +311,11 @@ def _records_forked(evidence: Evidence) -> Finding:
         raise NotProven("the two messages are not from the same node of this roster")
     name = roster.name_of(one.node)
     if one.place == two.place and one.head != two.head:
-        why = f"it signed two different log heads at height {one.height}, so it runs from two copies of its disk"
+        why = f"its {one.height}. record is said to be two: it speaks from two copies of its disk"
         return Finding(one.node, name, "node", why)
     first, second = sorted((one, two), key=lambda statement: statement.sequence)
     if one.boot_id == two.boot_id and first.sequence < second.sequence and first.place > second.place:
-        why = "one process reported that its record log became shorter, so the node runs twice"
+        why = "one process said that its record chain became shorter: it runs twice"
         return Finding(one.node, name, "node", why)
     raise NotProven("the two log heads are consistent: one may follow the other")
 

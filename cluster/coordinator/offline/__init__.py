@@ -1,1 +1,1 @@
-"""The coordinator's part in a trip to a device without network: it packs bundles, and finishes what comes back."""
+"""The coordinator's side of air-gapped signing: it exports bundles and completes sessions from the answers."""

@@ -1,4 +1,4 @@
-"""What a coordinator remembers of offline nodes: which they are, their pools, and how much of those it gave out."""
+"""The coordinator's stored knowledge of air-gapped signers: which nodes they are, and their nonce pools."""
 
 from __future__ import annotations
 
@@ -12,36 +12,36 @@ from cluster.records.log import Body
 from cluster.records.offline import OfflineHeard, PoolDrawn, PoolRecord
 
 MAX_A_DAY = 8
-"""So many pools of one node and wallet are taken in 24 hours: each stays in the records."""
+"""The maximum number of pools accepted per node and wallet in 24 hours, since each stays in the record log."""
 
 _DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
 class Stock:
-    """One pool. The count only spares trips: its maker alone sees to it that no nonce serves twice."""
+    """A nonce pool. `drawn` only avoids wasted round trips; the pool's owner alone prevents nonce reuse."""
 
     signed: SignedMessage
     pool: Pool
     taken_at_ms: tuple[int, ...]
-    """When it came, and the last few before it."""
+    """The arrival times of this pool and the few before it."""
     drawn: int = 0
 
     @property
     def left(self) -> int:
-        """How many nonces stand in no bundle yet."""
+        """The number of nonces not yet assigned to a bundle."""
         return len(self.pool.pubnonces) - self.drawn
 
 
 class Known:
-    """The offline nodes, and their pools by wallet and node."""
+    """The air-gapped signers, and their nonce pools by (wallet id, node)."""
 
     def __init__(self) -> None:
         self.nodes: set[bytes] = set()
         self.stocks: dict[tuple[bytes, bytes], Stock] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Change by one record: as it is written, and again when a restart reads it."""
+        """Update the signers and pools from one record, either newly written or replayed at start."""
         match entry:
             case OfflineHeard(node=node):
                 self.nodes.add(node)
@@ -59,21 +59,21 @@ class Known:
                 pass
 
     def heard(self, node: bytes, turn: Turn) -> None:
-        """An answer of this node was handed in."""
+        """Record that a node is air-gapped, after one of its answers was imported."""
         if node not in self.nodes:
             turn.store(OfflineHeard(turn.now.wall_ms, node))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
-        """Keep a pool unless it, or a newer one, is here; BadMessage for one too many."""
+        """Store a pool unless it or a newer one is already stored. Raise BadMessage beyond MAX_A_DAY."""
         old = self.stocks.get((message.header.wallet_id, message.header.sender))
         if old is not None and old.pool.place >= pool.place:
             return
         if old is not None and sum(at > turn.now.wall_ms - _DAY_MS for at in old.taken_at_ms) >= MAX_A_DAY:
-            raise BadMessage("pool-crowded", "this node makes too many pools")
+            raise BadMessage("pool-crowded", "this node has created too many nonce pools in 24 hours")
         turn.store(PoolRecord(turn.now.wall_ms, message.signed), message.header.wallet_id)
 
     def draw(self, wallet_id: bytes, node: bytes, count: int, turn: Turn) -> int:
-        """The number of the first of so many nonces, which no other session gets."""
+        """Assign `count` nonces of a pool exclusively to one session, and return the index of the first."""
         first = self.stocks[wallet_id, node].drawn
         turn.store(PoolDrawn(turn.now.wall_ms, node, first + count), wallet_id)
         return first

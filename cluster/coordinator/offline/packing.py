@@ -1,4 +1,4 @@
-"""Packs a bundle: what the coordinator's desks would say to a node, and what the online nodes say to it."""
+"""Builds a bundle from the coordinator's pending messages for a node and the online nodes' reservations."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from cluster.messages.offline import (
 from cluster.requests.bundles import pool_digest
 from cluster.roster.roster import Roster
 
-_ROOM_BYTES = 800 * 1024
-"""So much of a bundle is for the coordinator's letters."""
+_MAX_MESSAGES_BYTES = 800 * 1024
+"""The size limit for the coordinator's own messages in a bundle."""
 
 
 @dataclass(slots=True)
 class BundleJob:
-    """What one device asked, until the online nodes have answered; the first of `nodes` is the one that is visited."""
+    """An export or import that is waiting for the online nodes. `nodes[0]` is the air-gapped signer that it is for."""
 
     letter: Message
     ask: BundleAsk
@@ -49,7 +49,7 @@ class BundleJob:
 
 @dataclass(frozen=True, slots=True)
 class Packer:
-    """The desks that have something to say to an offline node."""
+    """Builds bundles from the handlers that have messages for an air-gapped signer."""
 
     roster: Roster
     known: Known
@@ -57,45 +57,47 @@ class Packer:
     people: PeopleHandler
     policies: PolicyForwarder
 
-    def pack(self, phone_request: BundleJob, turn: Turn) -> BundleTold:
-        """The bundle, or why a trip would be in vain."""
-        node, round_trip = phone_request.nodes[0], phone_request.round_trip
+    def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleTold:
+        """Return the bundle, or the reason why a round trip could not succeed."""
+        node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
             turn.now.wall_ms,
             _fitting(messages),
-            _sound(phone_request, turn.now),
-            drill=phone_request.ask.drill,
+            _valid_reservations(bundle_job, turn.now),
+            drill=bundle_job.ask.drill,
         )
         if round_trip is None:
-            return _sealed(bundle, node, Topic(), ROUND_TRIP_MS, self.awaited(node), turn)
-        job, quorums = round_trip.job, possible(round_trip, phone_request.nodes, self.roster)
+            return _signed_bundle(bundle, node, Topic(), ROUND_TRIP_MS, self.awaited(node), turn)
+        job, quorums = round_trip.job, possible(round_trip, bundle_job.nodes, self.roster)
         if not quorums:
-            willing = {one.approval.identity for one in round_trip.reserved.values()}.union(
-                phone_request.nodes
+            willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
+                bundle_job.nodes
             )
-            return BundleTold(Outcome.AWAITED, tuple(one for one in job.nodes if one not in willing))
-        if len(phone_request.nodes) > 1:
-            stocks = [self.known.stocks.get((job.wallet_id, one)) for one in phone_request.nodes]
+            return BundleTold(Outcome.AWAITED, tuple(item for item in job.nodes if item not in willing))
+        if len(bundle_job.nodes) > 1:
+            stocks = [self.known.stocks.get((job.wallet_id, item)) for item in bundle_job.nodes]
             pools = [stock for stock in stocks if stock is not None]
             have_pools = len(pools) == len(stocks) and not job.subject.route.name
             quorums = (
-                from_pools(round_trip, quorums, phone_request.nodes, self.known, turn) if have_pools else []
+                from_pools(round_trip, quorums, bundle_job.nodes, self.known, turn) if have_pools else []
             )
             if not quorums:
-                pairs = zip(phone_request.nodes, stocks, strict=True)
-                short = (one for one, stock in pairs if stock is None or stock.left < job.subject.count)
+                pairs = zip(bundle_job.nodes, stocks, strict=True)
+                short = (item for item, stock in pairs if stock is None or stock.left < job.subject.count)
                 return BundleTold(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
-            bundle = replace(bundle, pools=tuple(one.signed for one in pools[1:]), pool=own)
+            bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
         life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
         topic = Topic(job.wallet_id, job.request_id)
-        return _sealed(replace(bundle, quorums=tuple(quorums)), node, topic, life_ms, (), turn)
+        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, topic, life_ms, (), turn)
 
     def awaited(self, node: bytes) -> tuple[bytes, ...]:
-        """Whom the wallets wait for that are being made with this node."""
-        makings = (one for one in self.keygen.makings.values() if one.charter.participant(node) is not None)
-        return tuple(dict.fromkeys(member for one in makings for member in one.awaited))
+        """Return the members that have yet to reply in this node's unfinished key generations."""
+        keygens = (
+            keygen for keygen in self.keygen.makings.values() if keygen.charter.participant(node) is not None
+        )
+        return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
 
     def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
@@ -105,34 +107,34 @@ class Packer:
             self.people.brief(round_trip.job, node, turn)
 
 
-def _sound(phone_request: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
-    """The nodes' words that the offline one will believe at this date; the trip's quorums are made of these alone.
+def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
+    """Return the reservations that the air-gapped signer will still accept, and limit the round trip to them.
 
-    One that has expired, or that a node has replaced since, would make it refuse the whole bundle.
+    One expired or superseded reservation would make it reject the whole bundle.
     """
-    round_trip, found = phone_request.round_trip, []
+    round_trip, valid = bundle_job.round_trip, []
     if round_trip is not None:
         round_trip.reserved = {}
-    for node, message in phone_request.reserved.items():
+    for node, message in bundle_job.reserved.items():
         assert isinstance(message.body, Reserved)
         with suppress(BadMessage):
             if round_trip is not None and message.body.entry is not None:
                 round_trip.reserve(node, message.body.entry, now)
-                found.append(message.signed)
+                valid.append(message.signed)
             elif message.body.entry is None:
-                found.append(message.signed)
-    return tuple(found)
+                valid.append(message.signed)
+    return tuple(valid)
 
 
 def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
-    """Without the longest, where not all fit: one node's announcements must not stop every bundle."""
+    """Drop the longest messages until the rest fit, so that one node's announcements cannot block every bundle."""
     kept = list(messages)
-    while len(kept) > MAX_CARRIED or sum(len(one.letter) for one in kept) > _ROOM_BYTES:
-        kept.remove(max(kept, key=lambda one: len(one.letter)))
+    while len(kept) > MAX_CARRIED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
+        kept.remove(max(kept, key=lambda signed: len(signed.letter)))
     return tuple(kept)
 
 
-def _sealed(
+def _signed_bundle(
     bundle: Bundle, node: bytes, topic: Topic, life_ms: int, awaited: tuple[bytes, ...], turn: Turn
 ) -> BundleTold:
     try:

@@ -1,4 +1,4 @@
-"""For which quorums an offline node is asked to sign: each that is possible, so that any can finish it later."""
+"""Chooses the quorums that an air-gapped signer signs for: all possible ones, so that any of them can finish later."""
 
 from __future__ import annotations
 
@@ -20,18 +20,20 @@ _MOST_TRIED = 4096
 
 
 def possible(round_trip: RoundTrip, offline: Sequence[bytes], roster: Roster) -> list[Quorum]:
-    """The sets of approving nodes that may sign with these, the smallest first.
+    """Return the quorums that approving online nodes can form with the `offline` ones, smallest first.
 
-    Larger ones follow, as an offline node's own demands are not known here; it signs only those that it needs.
+    Larger quorums are included because an air-gapped signer's conditions are unknown here. It signs only those
+    it needs.
     """
     subject = round_trip.job.subject
-    away = subject.wallet.charter.participants(offline)
-    found = (
+    offline_indexes = subject.wallet.charter.participants(offline)
+    quorums = (
         Quorum(online)
-        for online in islice(_sets(round_trip, away), _MOST_TRIED)
-        if subject.admits(away.union(online), frozenset()) and _content(round_trip, online, offline, roster)
+        for online in islice(_sets(round_trip, offline_indexes), _MOST_TRIED)
+        if subject.admits(offline_indexes.union(online), frozenset())
+        and _meets_conditions(round_trip, online, offline, roster)
     )
-    return list(islice(found, most_quorums(subject.count)))
+    return list(islice(quorums, most_quorums(subject.count)))
 
 
 def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ...]]:
@@ -40,37 +42,41 @@ def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ..
         yield from combinations(approving, size)
 
 
-def _content(round_trip: RoundTrip, online: Sequence[int], offline: Sequence[bytes], roster: Roster) -> bool:
-    """Whether the online nodes would sign in this company; an offline node's policy shows only in its answer."""
-    approvals = [round_trip.reserved[one].approval for one in online]
-    seats = [seat_of(roster, one.identity, one.verdict.policy_digest) for one in approvals]
+def _meets_conditions(
+    round_trip: RoundTrip, online: Sequence[int], offline: Sequence[bytes], roster: Roster
+) -> bool:
+    """Return True if this quorum meets the online nodes' conditions, except those on an offline node's unknown
+    policy.
+    """
+    approvals = [round_trip.reserved[item].approval for item in online]
+    seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in approvals]
     seats += [seat_of(roster, node, NO_ID) for node in offline]
     return all(
-        tag == QUORUM_POLICY for one in approvals for tag, _ in conditions_of(one.verdict).faults(seats)
+        tag == QUORUM_POLICY for item in approvals for tag, _ in conditions_of(item.verdict).faults(seats)
     )
 
 
 def from_pools(
     round_trip: RoundTrip, quorums: Sequence[Quorum], offline: Sequence[bytes], known: Known, turn: Turn
 ) -> list[Quorum]:
-    """The smallest of these, each with nonces of its own from every pool, as far as the pools reach."""
+    """Assign distinct nonces from every pool to each of the smallest quorums, for as long as the pools last."""
     subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id
     members = subject.wallet.charter.members
-    nodes = {one: members[one].identity for one in sorted(subject.wallet.charter.participants(offline))}
+    nodes = {item: members[item].identity for item in sorted(subject.wallet.charter.participants(offline))}
     stocks = [known.stocks[wallet_id, node] for node in nodes.values()]
-    found = []
-    for online in (one.online for one in quorums if len(one.online) == len(quorums[0].online)):
+    assigned = []
+    for online in (item.online for item in quorums if len(item.online) == len(quorums[0].online)):
         committed = (
-            one.to_bytes(4) + b"".join(round_trip.reserved[one].approval.pubnonces) for one in online
+            item.to_bytes(4) + b"".join(round_trip.reserved[item].approval.pubnonces) for item in online
         )
         name = tagged_hash("assent/drawn", *(stock.signed.signature for stock in stocks), *committed)
         if name not in round_trip.drawn and all(stock.left >= subject.count for stock in stocks):
             drawn = tuple(
-                (one, known.draw(wallet_id, node, subject.count, turn)) for one, node in nodes.items()
+                (item, known.draw(wallet_id, node, subject.count, turn)) for item, node in nodes.items()
             )
             round_trip.drawn[name] = Quorum(online, drawn)
         if name in round_trip.drawn:
-            found.append(round_trip.drawn[name])
+            assigned.append(round_trip.drawn[name])
     while len(round_trip.drawn) > MAX_QUORUMS:
         del round_trip.drawn[next(iter(round_trip.drawn))]
-    return sorted(found, key=lambda quorum: quorum.drawn)
+    return sorted(assigned, key=lambda quorum: quorum.drawn)

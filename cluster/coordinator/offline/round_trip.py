@@ -1,6 +1,7 @@
-"""One request on its way to offline nodes and back: who reserved nonces, and which sessions are half signed.
+"""The state of a request during an air-gapped round trip: reserved nonces and partly signed sessions.
 
-It is only in memory. After a restart the same answer is imported again, and the nodes are asked again.
+It is kept in memory only. After a restart, the user imports the same answer again and the nodes are asked
+again.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from cluster.roster.roster import Roster
 from cluster.wallets.scheme import Blame, Signer
 
 MOST_TRIES = 6
-"""So many sessions of a request are ordered for the same offline nodes: any node can answer as if it were one."""
+"""The maximum number of sessions per request and set of air-gapped signers, since any node can pose as one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """One node's entry for an order; an offline node's `answer` comes with it."""
+    """A node's entry for an order. For an air-gapped signer, `answer` holds its partial signatures."""
 
     entry: OrderEntry
     approval: Approval
@@ -34,27 +35,31 @@ class Given:
 
 @dataclass(slots=True)
 class RoundTrip:
-    """`reserved` is by participant, and of the last few seconds; `signed` is by session and its signers."""
+    """One request's round trip.
+
+    `reserved` holds the online nodes' recent reservations by participant. `signed` holds the air-gapped
+    signers' parts by (session id, signers).
+    """
 
     job: Job
     reserved: dict[int, Given] = field(default_factory=dict)
     signed: dict[tuple[bytes, tuple[int, ...]], dict[int, Given]] = field(default_factory=dict)
     drawn: dict[bytes, Quorum] = field(default_factory=dict)
-    """Each offline node of a quorum must find the same numbers in its bundle."""
+    """The pool nonces assigned to each quorum, so that all its air-gapped signers get the same indexes."""
     node: bytes = NO_ID
-    """The offline node that answered last."""
+    """The air-gapped signer whose answer was imported last."""
     asked_at_ms: int = 0
     tries: Counter[frozenset[int]] = field(default_factory=Counter)
 
     def reserve(self, node: bytes, entry: OrderEntry, now: Now) -> None:
-        """A node approves, and keeps these nonces; BadMessage when no other node would believe it."""
+        """Store an online node's approval and reserved nonces. Raise BadMessage if other nodes would reject them."""
         approval = self._read(node, entry, now)
         if approval.signed != NO_ID:
-            raise BadMessage("nonces-used", "they name a session")
+            raise BadMessage("nonces-used", "the nonces already belong to a session")
         self.reserved[approval.participant] = Given(entry, approval)
 
     def take(self, node: bytes, verdict: SignedMessage, part: SignedOffline, now: Now) -> None:
-        """An offline node has signed a session; BadMessage when that is none of this request."""
+        """Store an air-gapped signer's part of a session. Raise BadMessage if it does not belong to this request."""
         subject, entry = self.job.subject, OrderEntry(verdict, part.nonces)
         approval, psigs = self._read(node, entry, now), open_inner(part.psigs, Kind.PARTIAL_SIGNATURES)
         assert isinstance(psigs.body, PartialSignatures)
@@ -65,77 +70,97 @@ class RoundTrip:
             or approval.participant not in signers
             or not subject.admits(signers, frozenset())
         ):
-            raise BadMessage("answer-session", "it is no part of a session of this request")
+            raise BadMessage(
+                "answer-session", "the partial signatures do not belong to a session of this request"
+            )
         given = self.signed.setdefault((approval.signed, tuple(sorted(signers))), {})
         given[approval.participant] = Given(entry, approval, (psigs.body.psigs, part.psigs))
         self.node = node
-        its = [name for name, parts in self.signed.items() if approval.participant in parts]
-        for name in its[: -2 * MAX_QUORUMS]:
+        own_sessions = [name for name, parts in self.signed.items() if approval.participant in parts]
+        for name in own_sessions[: -2 * MAX_QUORUMS]:
             del self.signed[name]
 
     def _read(self, node: bytes, entry: OrderEntry, now: Now) -> Approval:
-        about = self.job.subject
+        subject = self.job.subject
         approval = read_approval(
-            entry, about.wallet.charter, about.request_id, about.spend_id, about.nonce_count, now.wall_ms
+            entry,
+            subject.wallet.charter,
+            subject.request_id,
+            subject.spend_id,
+            subject.nonce_count,
+            now.wall_ms,
         )
-        if approval.identity != node or not about.route.group.takes_nonces(approval.pubnonces):
-            raise BadMessage("nonces-invalid", "they are not this node's nonces")
+        if approval.identity != node or not subject.route.group.takes_nonces(approval.pubnonces):
+            raise BadMessage("nonces-invalid", "the nonces are invalid or from another node")
         return approval
 
     def next_session(self, roster: Roster, now: Now) -> Session | None:
-        """One that can be finished now, with the nodes that failed least; those whose nonces are lost are forgotten.
+        """Return a session that can finish now, preferring nodes with few failures, or None.
 
-        Its nodes have just said that they still have their nonces: else the others would use theirs up in vain.
+        Sessions whose nonces were lost are dropped. Every online signer must have just confirmed its nonces, or
+        the others would waste theirs.
         """
         job, possible = self.job, []
         for (session_id, signers), offline in list(self.signed.items()):
-            here = self.reserved | offline
-            if not all(one in here for one in signers) or self.tries[frozenset(offline)] >= MOST_TRIES:
+            available = self.reserved | offline
+            if (
+                not all(participant in available for participant in signers)
+                or self.tries[frozenset(offline)] >= MOST_TRIES
+            ):
                 continue
-            given = [here[one] for one in signers]
+            given = [available[participant] for participant in signers]
             session = _session(session_id, given, now)
             if job.subject.session_id(session.signers) != session_id or job.culprits.keys() & session.members:
                 del self.signed[session_id, signers]
-            elif all(job.rested(node, now) for node in session.members) and _is_wanted(given, roster):
+            elif all(job.rested(node, now) for node in session.members) and _meets_conditions(given, roster):
                 possible.append(session)
         possible.sort(key=lambda session: sum(job.losses.get(node, 0) for node in session.members))
         return next(filter(self._try, possible), None)
 
     def _try(self, session: Session) -> bool:
-        """Count a try; whether the offline parts are valid. Reserved nonces serve once, so none are spent on a lie."""
-        subject, signers = self.job.subject, tuple(one.participant for one in session.signers)
+        """Count an attempt and return True if the offline parts are valid. Single-use nonces are not spent
+        otherwise.
+        """
+        subject, signers = self.job.subject, tuple(item.participant for item in session.signers)
         offline = self.signed[session.session_id, signers]
         self.tries[frozenset(offline)] += 1
-        psigs = {one: given.answer[0] for one, given in offline.items() if given.answer is not None}
+        psigs = {item: given.answer[0] for item, given in offline.items() if given.answer is not None}
         try:
             subject.route.group.check(session.signers, psigs, subject.tasks(frozenset(signers)))
         except Blame:
             del self.signed[session.session_id, signers]
             return False
-        for one in signers:
-            self.reserved.pop(one, None)
+        for item in signers:
+            self.reserved.pop(item, None)
         return True
 
     def awaited(self) -> tuple[bytes, ...]:
-        """The nodes that some half-signed session lacks."""
+        """Return the nodes that a partly signed session is waiting for."""
         members = self.job.subject.wallet.charter.members
-        lacking = {one for (_, signers), given in self.signed.items() for one in signers if one not in given}
-        return tuple(members[one].identity for one in sorted(lacking - self.reserved.keys() or lacking))
+        lacking = {
+            participant
+            for (_, signers), given in self.signed.items()
+            for participant in signers
+            if participant not in given
+        }
+        return tuple(
+            members[participant].identity for participant in sorted(lacking - self.reserved.keys() or lacking)
+        )
 
 
-def _is_wanted(given: list[Given], roster: Roster) -> bool:
-    """Whether those that have yet to sign would do so in this company."""
-    seats = [seat_of(roster, one.approval.identity, one.approval.verdict.policy_digest) for one in given]
-    online = (one.approval.verdict for one in given if one.answer is None)
+def _meets_conditions(given: list[Given], roster: Roster) -> bool:
+    """Return True if this quorum meets the conditions of all the nodes that have yet to sign."""
+    seats = [seat_of(roster, part.approval.identity, part.approval.verdict.policy_digest) for part in given]
+    online = (part.approval.verdict for part in given if part.answer is None)
     return not any(fault for verdict in online for fault in conditions_of(verdict).faults(seats))
 
 
 def _session(session_id: bytes, given: list[Given], now: Now) -> Session:
     return Session(
         session_id,
-        tuple(one.approval.identity for one in given),
-        tuple(Signer(one.approval.participant, one.approval.pubnonces) for one in given),
-        Order(tuple(one.entry for one in given)),
+        tuple(part.approval.identity for part in given),
+        tuple(Signer(part.approval.participant, part.approval.pubnonces) for part in given),
+        Order(tuple(part.entry for part in given)),
         now.monotonic_ms + SESSION_LIFE_MS,
-        {one.approval.identity: one.answer for one in given if one.answer is not None},
+        {part.approval.identity: part.answer for part in given if part.answer is not None},
     )
