@@ -130,7 +130,7 @@ def test_a_node_of_another_network_is_named(tmp_path: Path) -> None:
 
 def test_a_damaged_file_of_headers_is_named(tmp_path: Path) -> None:
     (tmp_path / "headers").write_bytes(b"no database" * 99)
-    with PaperPeer(BLOCKS) as peer, pytest.raises(StateError, match="delete it"):
+    with PaperPeer(BLOCKS) as peer, pytest.raises(StateError, match="delete the file"):
         reach(tmp_path / "headers", "regtest", [NodeBackend(f"127.0.0.1:{peer.place[1]}")])
 
 

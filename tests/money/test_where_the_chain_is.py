@@ -49,11 +49,11 @@ def test_each_form_is_read(tmp_path: Path, text: str, means: object) -> None:
         ("{kind: electrum, url: 'ssl://a'}", "ssl://HOST:PORT"),
         ("{kind: electrum, url: 'ssl://a:99999'}", "ssl://HOST:PORT"),
         ("{kind: electrum, url: 'tcp://a:1', certificate: 'ab'}", "64 hex digits"),
-        ("{kind: electrum, url: 'tcp://a:1', cookie_file: /c}", "is for `kind: core`"),
+        ("{kind: electrum, url: 'tcp://a:1', cookie_file: /c}", "applies only to `kind: core`"),
         (f"{{{CORE}}}", "cookie_file"),
         (f"{{{CORE}, cookie_file: c}}", "absolute"),
         ("{kind: core, url: 'http://u:p@127.0.0.1:8332', cookie_file: /c}", "http://127.0.0.1:8332"),
-        ("{kind: core, url: 'http://node.example:8332', cookie_file: /c}", "for all to read"),
+        ("{kind: core, url: 'http://node.example:8332', cookie_file: /c}", "expose the RPC password"),
     ],
 )
 def test_others_are_refused_with_the_reason(tmp_path: Path, text: str, says: str) -> None:

@@ -60,12 +60,12 @@ def outliving(coordinator: Coordinator, wall_ms: int) -> dict[str, Any]:
             for request_id, item in {**jobs.ended, **jobs.unread, **jobs.whole}.items()
         },
         "failures": {client: kept for client, kept in failures.items() if kept},
-        "nonsense": dict(jobs._senseless_at_ms),
+        "nonsense": dict(jobs._invalid_at_ms),
         "wallets": dict(coordinator.keygen.wallets),
         "makings": {key: _making(making) for key, making in coordinator.keygen.makings.items()},
         "words": {
             request_id: {who: (w.letter, w.count) for who, w in words.items()}
-            for request_id, words in coordinator.people._words.items()
+            for request_id, words in coordinator.people._replies.items()
             if request_id in alive and jobs._item(request_id).state == "open"
         },
         "vetoes": dict(coordinator.policies._vetoes),

@@ -109,7 +109,7 @@ def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, p
         error = told(party, "check", str(copy), code=3)["error"]
         assert error["code"] == "backup-differs", part
     copy.write_bytes(write_backup(replace(backup, acks=backup.acks[::-1])))
-    assert "acknowledgements are not those" in told(party, "check", str(copy), code=3)["error"]["text"]
+    assert "the backup was altered" in told(party, "check", str(copy), code=3)["error"]["text"]
 
 
 @pytest.mark.slow

@@ -233,9 +233,9 @@ def test_a_later_print_has_the_codes_of_the_first_and_those_of_the_acknowledgeme
 def test_acknowledgements_that_are_damaged_or_alone_are_named() -> None:
     *texts, acks = qr_parts(made()[0])
     damaged = acks[:-9] + ("A" if acks[-9] != "A" else "B") + acks[-8:]
-    with pytest.raises(BackupError, match=r"damaged .* or leave out all of ASSENT1/ACKS"):
+    with pytest.raises(BackupError, match=r"damaged .* or omit all ASSENT1/ACKS"):
         read_backup("\n".join([*texts, damaged]).encode())
-    with pytest.raises(BackupError, match="codes of the wallet itself are missing"):
+    with pytest.raises(BackupError, match="main QR codes are missing"):
         read_backup(acks.encode())
 
 

@@ -65,7 +65,7 @@ def test_what_cannot_go_stays_and_is_named(
     ("coins", "more", "says"),
     [
         ([], {}, "Bitcoin Core found no coin of this wallet up to block 301"),
-        ([], {"success": False}, "broken off"),
+        ([], {"success": False}, "scan was aborted"),
         ([("50.00000000", 300, True)], {}, "none of these coins can be sent now"),
     ],
 )

@@ -134,7 +134,7 @@ def test_nobody_brings_a_roster_of_their_own(place: Path, capsys: pytest.Capture
 
     rewritten(place, "node0", newer)
     assert run(["audit", *files(place)]) == 3
-    assert "keep two rosters of one cluster" in capsys.readouterr().err
+    assert "hold two rosters of one cluster" in capsys.readouterr().err
 
 
 def test_a_nonce_of_a_drill_under_the_record_of_another(

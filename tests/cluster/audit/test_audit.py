@@ -98,7 +98,7 @@ def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
     assert (stored.rows, stored.layout_is_ours) == ((), False)
     capsys.readouterr()
     assert run(["audit", *files(place)]) == 3
-    assert "nothing says whose database this is" in capsys.readouterr().err
+    assert "cannot determine whose database this is" in capsys.readouterr().err
 
 
 def test_an_older_copy_alone_is_found_and_beside_the_newer_only_named(
@@ -153,14 +153,16 @@ def test_without_a_public_part_or_a_transcript_nobody_knows_whose_it_is(
     good: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(["audit", *files(good, ".sqlite3")]) == 3
-    assert "nothing says whose database this is; keep its public.json beside it" in capsys.readouterr().err
+    assert (
+        "cannot determine whose database this is; keep its public.json beside it" in capsys.readouterr().err
+    )
 
 
 def test_a_public_part_of_somebody_else_is_noticed(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
     names = datadirs(place)
     shutil.copy(Path(names[1]) / "public.json", Path(names[2]) / "public.json")
     assert run(["audit", *names, *files(place, ".transcript")]) == 3
-    assert "spoke under its boot ids" in capsys.readouterr().err
+    assert "sent messages with this database's boot ids" in capsys.readouterr().err
 
 
 def test_a_wallet_that_is_not_proven_accuses_nobody_while_files_are_missing(

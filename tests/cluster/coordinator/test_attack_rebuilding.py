@@ -199,7 +199,7 @@ def test_a_late_answer_that_is_repeated_is_looked_at_once(monkeypatch: pytest.Mo
     wallet = world.make_wallet()
     looked: list[bytes] = []
     late: list[Envelope] = []
-    look = Sessions._look_through
+    look = Sessions._check_abandoned
 
     def watched(self: Sessions, job: Job, session: Session, turn: Turn) -> None:
         looked.append(session.session_id)
@@ -211,7 +211,7 @@ def test_a_late_answer_that_is_repeated_is_looked_at_once(monkeypatch: pytest.Mo
         late.append(envelope)
         return []
 
-    monkeypatch.setattr(Sessions, "_look_through", watched)
+    monkeypatch.setattr(Sessions, "_check_abandoned", watched)
     world.hook = hook
     world.request(wallet, payment(wallet))
     assert world.run(lambda: bool(looked))

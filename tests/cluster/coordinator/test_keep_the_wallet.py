@@ -122,7 +122,7 @@ def test_one_node_cannot_flood_the_true_wallet_out(monkeypatch: pytest.MonkeyPat
     lose(world)
     world.restart("node1")
     world.run(ms=8_000)
-    doubted = world.coordinator._rebuilding._wallets._doubted
+    doubted = world.coordinator._rebuilding._wallets._unproven
     assert len(doubted) == 1, "the true one waits for another node"
     false = [World(seed=seed).make_wallet(index, str(seed)) for index, seed in enumerate(range(2, 5))]
     brings(world, "node0", *false)

@@ -88,7 +88,7 @@ def test_whoever_may_only_cancel_cancels() -> None:
     pending = world.loosen(policy=WITH_PEOPLE)
     view = view_of(world, pending, "bob")
     assert seen(world, "bob").rights(view) == ["cancel"]
-    with pytest.raises(ValueError, match="no say"):
+    with pytest.raises(ValueError, match="does not allow you"):
         world.says_of_change("bob", pending.terms.id, True)
     assert view.answered is None
     view = says(world, pending, False, "bob")
@@ -105,7 +105,7 @@ def test_where_the_owner_alone_decides_a_person_only_looks() -> None:
     view = view_of(world, pending)
     assert seen(world).rights(view) == []
     for yes in (True, False):
-        with pytest.raises(ValueError, match="no say"):
+        with pytest.raises(ValueError, match="does not allow you"):
             world.says_of_change("ann", pending.terms.id, yes)
     assert world.kept("ann", ChangeAnswered) == []
 

@@ -310,7 +310,7 @@ def test_a_coordinator_of_the_first_release_does_not_know_the_question(
 
     world = Clients()
     world.make_wallet()
-    monkeypatch.setattr(Coordinator, "_query", query)
+    monkeypatch.setattr(Coordinator, "_client_query", query)
     search = world.looks()
     assert search.behind == set(search.coordinators)
     assert not search.listed

@@ -207,7 +207,7 @@ def test_a_restored_disk_repeats_no_nonce_and_is_found_out(world):
     assert not first & {kept.pubnonces for kept in world.signed("node2")}
     disk[:] = image
     view = world.asks(label="another")
-    with pytest.raises(StateError, match="older copy"):
+    with pytest.raises(StateError, match="rolled back"):
         world.round_trip(view)
     assert not world.signed("node2")
     keeper.accepts = True

@@ -94,7 +94,7 @@ def test_a_restored_backup_burns_the_pool(restored):
         keeper.pools = pools
     if restored == "pool":
         keeper.paper = paper  # the records alone must find it out
-    with pytest.raises(NonceError, match="make a new one"):
+    with pytest.raises(NonceError, match="create a new pool"):
         world.visit(second, "node3")
     assert not any(keeper.pools.values())
 
@@ -106,7 +106,7 @@ def test_the_others_burn_it_when_the_paper_is_old_too():
     world.hand_in(world.visit(next(bundles), "node3"))
     world.later(0)
     disk[:], keeper.pools, keeper.paper = before
-    with pytest.raises(StateError, match="older copy"):
+    with pytest.raises(StateError, match="rolled back"):
         world.visit(next(bundles), "node3")
     assert not any(keeper.pools.values())
 

@@ -344,7 +344,7 @@ def test_a_final_that_proves_nothing_counts_nowhere() -> None:
         evil.message_signer.public, message.letter, message.signature, world.now, world.entropy()
     )
     assert not view.over
-    assert "none of this drill" in world.client.trouble
+    assert "not valid for this drill" in world.client.trouble
 
 
 def test_nonces_of_a_drill_die_with_a_clock_jump_and_after_a_minute() -> None:

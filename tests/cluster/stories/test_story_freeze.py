@@ -396,7 +396,7 @@ def test_a_receipt_is_its_nodes_alone() -> None:
     )
     person.receive(evil.message_signer.public, message.letter, message.signature, world.now, world.entropy())
     assert not view.receipts
-    assert "not a member's" in person.trouble
+    assert "not from a member" in person.trouble
 
 
 # The way out.

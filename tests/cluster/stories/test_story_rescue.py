@@ -127,7 +127,7 @@ def test_whoever_gathers_with_a_nodes_words_convicts_no_chain_of_that_node() -> 
 def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:
     world, wallet = lost(gatherer="client")
     rescue = gathered(world, wallet)
-    with pytest.raises(ValueError, match="asks for nothing else"):
+    with pytest.raises(ValueError, match="only one request"):
         rescue.machine.ask(sweep(wallet, RESCUE), world.now, world.entropy(), life_ms=HOUR_MS)
     for name, kind, body in (
         ("client", Kind.REQUEST, Request(payment(wallet), "", bytes(32))),

@@ -73,10 +73,10 @@ SENSELESS = [
     ("musig2", 4, 3, {}, "2 to 3 signers"),
     ("musig2", 4, 8, {}, "70 quorums"),
     ("musig2", 2, 3, {"favourite": (1, 0)}, "in order"),
-    ("musig2", 2, 3, {"favourite": (0,)}, "favourite quorum is 2"),
+    ("musig2", 2, 3, {"favourite": (0,)}, "favourite quorum must list 2"),
     ("musig2", 2, 3, {"favourite": (0, 0)}, "in order"),
     ("musig2", 2, 3, {"favourite": (0, 3)}, "in order"),
-    ("musig2", 3, 3, {"favourite": (0, 1, 2)}, "no favourite"),
+    ("musig2", 3, 3, {"favourite": (0, 1, 2)}, "cannot have a favourite"),
     ("frost", 2, 3, {"favourite": (0, 1)}, "neither"),
     ("frost", 2, 3, {"outsiders": (cosigner(),)}, "neither"),
     ("frost", 4, 3, {"outsiders": (cosigner(),)}, "neither"),
@@ -84,24 +84,24 @@ SENSELESS = [
     ("musig2", 2, 1, {"outsiders": (cosigner(), cosigner(1, "b"))}, "outsiders alone could sign"),
     ("musig2", 3, 3, {"outsiders": (cosigner(), cosigner(0, "b"))}, "key of a participant"),
     ("musig2", 3, 3, {"outsiders": (cosigner(0, "node1"),)}, "participant"),
-    ("musig2", 3, 3, {"outsiders": (Outsider("x", "xpub", True),)}, "the key of x"),
-    ("musig2", 3, 3, {"outsiders": (cosigner(cosigns=False),)}, "neither cosigns nor stands in a leaf"),
+    ("musig2", 3, 3, {"outsiders": (Outsider("x", "xpub", True),)}, "invalid key for x"),
+    ("musig2", 3, 3, {"outsiders": (cosigner(cosigns=False),)}, "neither cosigns nor appears in"),
     ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1),) * 2}, "leaf"),
     ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, older=5, after=5),)}, "two lock times"),
     ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, older=65_536),)}, "65535"),
     ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, older=OLDER_IS_TIME),)}, "65535"),
     ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, older=1 << 30),)}, "65535"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (3,), 1),)}, "makes no pk"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0, 1), 1),)}, "makes no pk"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (1, 0), 1),)}, "makes no multi"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 0), 1),)}, "makes no multi"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 1), 0),)}, "makes no multi"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 1), 3),)}, "makes no multi"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "musig", (0, 1), 1),)}, "makes no musig"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "musig", (0,), 1),)}, "makes no musig"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, wallet=ID),)}, "makes no pk"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "frost", (), 0),)}, "no other FROST wallet"),
-    ("frost", 2, 3, {"leaves": (LeafPlan("a", "frost", (0,), 0, wallet=ID, thresh_pk=POINT),)}, "no other FROST"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (3,), 1),)}, "not a valid pk"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0, 1), 1),)}, "not a valid pk"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (1, 0), 1),)}, "not a valid multi"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 0), 1),)}, "not a valid multi"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 1), 0),)}, "not a valid multi"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "multi", (0, 1), 3),)}, "not a valid multi"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "musig", (0, 1), 1),)}, "not a valid musig"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "musig", (0,), 1),)}, "not a valid musig"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "pk", (0,), 1, wallet=ID),)}, "not a valid pk"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "frost", (), 0),)}, "another FROST wallet"),
+    ("frost", 2, 3, {"leaves": (LeafPlan("a", "frost", (0,), 0, wallet=ID, thresh_pk=POINT),)}, "another FROST"),
     ("frost", 4, 8, {"leaves": (LeafPlan("a", "multi", tuple(range(8)), 4),)}, "more than 64 quorums"),
     (
         "frost", 2, 3,
@@ -156,14 +156,14 @@ def test_a_member_has_the_keys_that_the_roster_says(key: str) -> None:
     made, world = charter("musig2", 2)
     first, *others = made.members
     forged = replace(first, **{key: Outsiderly("thief").key.public_key})
-    with pytest.raises(RosterError, match="is not the one in the roster"):
+    with pytest.raises(RosterError, match="does not match the roster"):
         check_charter(replace(made, members=(forged, *others)), world.roster)
 
 
 def test_a_leaf_may_not_name_its_own_wallet() -> None:
     made, world = charter()
     own = LeafPlan("a", "frost", (), 0, wallet=made.wallet_id, thresh_pk=POINT)
-    with pytest.raises(RosterError, match="no other FROST wallet"):
+    with pytest.raises(RosterError, match="another FROST wallet"):
         check_charter(replace(made, leaves=(own,)), world.roster)
 
 
@@ -206,8 +206,8 @@ def test_a_leaf_in_words(text: str, plan: LeafPlan) -> None:
         ("A=pk(home)", "write `NAME=MINISCRIPT`"),
         ("a=", "write `NAME=MINISCRIPT`"),
         ("a=or_d(pk(home),pk(phone))", "write `NAME=MINISCRIPT`"),
-        ("a=pk(bob)", "bob is no participant"),
-        ("a=multi_a(2,home,home)", "stands twice"),
+        ("a=pk(bob)", "bob is not a participant"),
+        ("a=multi_a(2,home,home)", "duplicate name"),
         ("a=and_v(v:pk(home),older(0))", "older"),
         ("a=and_v(v:pk(home),older(65536))", "older"),
         ("a=and_v(v:pk(home),older(400d))", "older"),

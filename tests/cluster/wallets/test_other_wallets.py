@@ -207,8 +207,8 @@ def wrong(fault: str) -> tuple[World, Charter, str]:
     charter = world.charter(1, "main")
     if fault == "of other members":
         charter = replace(charter, members=charter.members[:2])
-    said = {"of another key": "another key", "of other members": "other members"}
-    return world, charter, said.get(fault, "no FROST wallet that is finished here")
+    said = {"of another key": "wrong key", "of other members": "different members"}
+    return world, charter, said.get(fault, "unknown or unfinished here")
 
 
 FAULTS = ("unfinished", "of another scheme", "of another key", "unknown", "of other members")

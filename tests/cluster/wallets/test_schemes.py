@@ -201,7 +201,7 @@ def test_a_key_of_its_own_signs_one_order_and_only_its_leaf(monkeypatch: pytest.
     in_leaf = signing_tasks(psbt, spend, wallet.public, leaf)
     keys = participant_keys(wallet.charter)
     secrets = [world._secrets(name, 0).signing_key for name in world.node_names]
-    with pytest.raises(ValueError, match="another participant"):
+    with pytest.raises(ValueError, match="does not match the participant"):
         SingleShare(secrets[0], keys[1])
     batch = SingleShare(secrets[0], keys[0]).nonces(2, None, b"", bytes(32))
     with pytest.raises(ValueError):

@@ -62,7 +62,7 @@ def test_new_wallets_are_made_by_the_new_specification_only(
     view = world.propose(old)
     assert world.run(lambda: view.state == "rejected")
     for name in world.node_names:
-        with pytest.raises(BadMessage, match=f"this program makes wallets by frost {NEXT}"):
+        with pytest.raises(BadMessage, match=f"this program uses frost {NEXT}"):
             world.node(name).keygen._plans.consider(encode(old), world.now.wall_ms)
     new = replace(old, spec=NEXT)
     monkeypatch.setattr(world, "charter", lambda index, name: new)
@@ -76,5 +76,5 @@ def test_what_makes_wallets_today_is_known_tomorrow() -> None:
 
 def test_a_wallet_of_an_unknown_specification_is_named() -> None:
     charter = replace(World().charter(), spec="BIP445/9")
-    with pytest.raises(ValueError, match="frost BIP445/9 is unknown; this program knows frost BIP445"):
+    with pytest.raises(ValueError, match="frost BIP445/9 is unknown; this program supports frost BIP445"):
         scheme_table.scheme_of(charter)
