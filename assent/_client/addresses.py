@@ -50,7 +50,7 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
     with opened(datadir, "client") as party:
         wallet = require_complete(wallet_of(book_of(party), name).wallet)
         try:
-            wallet = wallet.said_used(next_receive, next_change)
+            wallet = wallet.with_claimed_use(next_receive, next_change)
         except ValueError as error:
             raise UsageError(str(error)) from None
         record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)

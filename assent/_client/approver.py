@@ -252,7 +252,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
     if view.fault:
         default = f"the coordinator did not accept the reply ({view.fault})"
         raise Refused(_REJECTIONS.get(view.fault, default), code="reply-rejected")
-    if view.heard_by_enough:
+    if view.is_delivered:
         return
     charter, receipts = view.subject.wallet.charter, view.kept_by()
     stored = f"{len(receipts)} of {charter.n} nodes have your reply"
@@ -275,7 +275,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
 def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
     """Ask the current coordinator for its list and for the requests with these ids (None: all)."""
     connection.send(connection.person.look(ids, now(), os.urandom(32)))
-    if not connection.wait(lambda: connection.person.has_looked, LOOK_S):
+    if not connection.wait(lambda: connection.person.is_loaded, LOOK_S):
         progress(ListIncomplete(connection.person.trouble))
 
 

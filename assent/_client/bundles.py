@@ -13,7 +13,7 @@ from chain.source import ChainFault, Seen
 from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, BundleTold, Drilled, Outcome
-from cluster.offline.envelope import There, wrap
+from cluster.offline.envelope import BundleEnvelope, wrap
 from cluster.offline.round_trip import refusing
 from cluster.offline.told import names, trouble
 from cluster.requests.bundles import read_answer, read_bundle
@@ -184,7 +184,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleTold, roster: Roster) -> E
             "the coordinator sent a different bundle than the one requested", code="wrong-bundle"
         )
     return ExportedBundle(
-        wrap(There(reply.bundle)),
+        wrap(BundleEnvelope(reply.bundle)),
         roster.name_of(header.addressee),
         header.expires_at_ms,
         header.request_id if request.request else None,

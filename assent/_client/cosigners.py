@@ -152,7 +152,7 @@ def _finish_from_psbt(
     wallet: Wallet, roster: Roster, route: Route, spend: Spend, psbt: bytes
 ) -> FinalTransaction:
     """Aggregate the signatures in the PSBT itself, for a spend that this device did not request from the nodes."""
-    if not route.approvals and not route.group.gives_nonces:
+    if not route.approvals and not route.group.uses_nonces:
         tasks = signing_tasks(strip(psbt), spend, wallet.public, route.leaf)
         signatures = {
             part.participant: part.psigs for part in script_parts(route, wallet, spend, tasks, psbt)

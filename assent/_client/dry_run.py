@@ -52,7 +52,7 @@ def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, lea
     trial, trouble = Trial(subject), ""
     try:
         with client.line() as connection:
-            trial, step = connection.client.try_out(subject, now(), os.urandom(32))
+            trial, step = connection.client.start_trial(subject, now(), os.urandom(32))
             connection.send(step)
             connection.wait(lambda: _all_answered(connection, trial), _ANSWER_S)
     except (AuthenticationError, PeerError) as error:

@@ -82,7 +82,9 @@ def freeze_as_approver(
     }
     members = [roster.name_of(member.identity) for member in wallet.charter.members]
     silent = [member for member in members if member not in taken]
-    return ApproverFreeze(wallet.charter.name, wallet.charter.t, taken, silent, view.stops_it, view.liars)
+    return ApproverFreeze(
+        wallet.charter.name, wallet.charter.t, taken, silent, view.blocks_signing, view.liars
+    )
 
 
 def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
@@ -96,7 +98,7 @@ def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
         if name and matches():
             break  # a freeze is urgent, and a wallet that is already known cannot change
         connection.send(person.look(set(), now(), os.urandom(32)))
-        connection.wait(lambda: person.has_looked, LOOK_S)
+        connection.wait(lambda: person.is_loaded, LOOK_S)
     wallets = matches()
     if not person.wallets and not person.has_listed:
         raise PeerError(connection.silence, code="coordinator-unreachable")

@@ -115,7 +115,7 @@ def describe_change(view: ChangeView, connection: PersonConnection, roster: Rost
 def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:
     """Sign and send a consent or a cancellation, and wait until `view` has the announcing node's receipt."""
     try:
-        step = connection.person.says_of_change(view.terms.id, consent, now(), os.urandom(32))
+        step = connection.person.answer_change(view.terms.id, consent, now(), os.urandom(32))
     except ValueError as error:
         raise StateError(str(error), code="reply-not-allowed") from None
     connection.send(step)
@@ -138,8 +138,8 @@ def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progr
     """Ask the current coordinator for its list, the changes with these ids (None: all), and the wallets they name."""
     person = connection.person
     connection.send(person.look(set(), now(), os.urandom(32)))
-    connection.send(person.look_at_changes(ids, now(), os.urandom(32)))
-    if not connection.wait(lambda: person.changes.has_looked and person.has_looked, LOOK_S):
+    connection.send(person.refresh_changes(ids, now(), os.urandom(32)))
+    if not connection.wait(lambda: person.changes.is_loaded and person.is_loaded, LOOK_S):
         progress(ListIncomplete(person.trouble))
 
 

@@ -112,7 +112,7 @@ def accept(client: ClientSession, wallet: SyncedWallet, proposal: Proposal, devi
         or wallet.psbt_of(payment) != payment.psbt
     ):
         raise stale_proposal()
-    wallet.payments.note_typed(begin(client, wallet, proposal.payment_key, payment), device, proposal.sats)
+    wallet.payments.note_remote(begin(client, wallet, proposal.payment_key, payment), device, proposal.sats)
 
 
 def stale_proposal() -> StateError:

@@ -12,7 +12,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from chain.source import Seen
 from cluster.errors import UsageError
-from cluster.walletdb.database import Moved
+from cluster.walletdb.database import HistoryEntry
 from cluster.walletdb.payment_key import PaymentKey, Purpose
 from cluster.walletdb.payments import PendingPayment
 from policy.profile.wording import shown
@@ -104,7 +104,7 @@ def _find_original(wallet: SyncedWallet, txid_prefix: str) -> _Original:
     return _read_original(wallet, matches[-1])
 
 
-def _read_original(wallet: SyncedWallet, entry: Moved) -> _Original:
+def _read_original(wallet: SyncedWallet, entry: HistoryEntry) -> _Original:
     raw = wallet.book.raw(entry.txid)
     assert raw is not None  # every transaction of the history is stored
     assert entry.fee_sats is not None  # the fee of an outgoing transaction is known
@@ -120,7 +120,7 @@ def _draft_bump(wallet: SyncedWallet, original: _Original, terms: Terms, *, ever
     if everything or not original.outputs:
         script = original.outputs[0].script if original.outputs else terms.wallet.script(terms.change)
         return send_all(terms, original.coins, script)
-    descendants = wallet.book.hanging_on(original.txid)
+    descendants = wallet.book.with_descendants(original.txid)
     spare = [held.coin for held in wallet.spendable() if held.coin.outpoint.txid not in descendants]
     return spend_with(terms, original.coins, spare, original.outputs)
 
@@ -138,7 +138,7 @@ def _check_fee_increase(original: _Original, terms: Terms, draft: Draft) -> None
 
 def _check_no_dependent_payment(wallet: SyncedWallet, original: _Original) -> None:
     """Raise UsageError if a later payment to others descends from the original, since a replacement evicts it."""
-    descendants = wallet.book.hanging_on(original.txid) - {original.txid}
+    descendants = wallet.book.with_descendants(original.txid) - {original.txid}
     for entry in wallet.book.history():
         if (
             entry.txid in descendants

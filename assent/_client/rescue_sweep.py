@@ -84,7 +84,7 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
     else:
         summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
         used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
-    return RescuedWallet(name, backup, wallet.with_acks().having_used(*used), addresses)
+    return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
 
 
 def list_coins(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.requests.subject import Subject
-from cluster.walletdb.payments import meant_by, paying
+from cluster.walletdb.payments import invoice_key, paying
 from taproot import Payment
 
 __all__ = ["restore_payments"]
@@ -35,7 +35,7 @@ def restore_payments(client: ClientSession, wallet: SyncedWallet) -> None:
 def _payment_key(subject: Subject) -> str:
     paid = [output for output in subject.spend.outputs if output.path is None or not output.path.branch]
     if len(paid) == 1 and paid[0].swap is not None:
-        return meant_by(paid[0].swap.invoice)
+        return invoice_key(paid[0].swap.invoice)
     return paying(
         [Payment(output.script_pubkey, output.amount_sats) for output in paid], leaf=subject.route.name
     )

@@ -22,7 +22,7 @@ from cluster.walletdb.backends import reach
 from cluster.walletdb.database import Held, WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.walletdb.payments import Payments
-from cluster.walletdb.swaps import Offered, Swaps
+from cluster.walletdb.swaps import StoredSwap, Swaps
 from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
@@ -117,7 +117,7 @@ class SyncedWallet:
             if held.coin.outpoint not in reserved and str(held.coin.outpoint) not in frozen
         ]
 
-    def sync_swap(self, offer: Offered) -> Offered:
+    def sync_swap(self, offer: StoredSwap) -> StoredSwap:
         """Return the swap updated from the chain, or unchanged if there is no connection.
 
         Raises:
@@ -136,7 +136,7 @@ class SyncedWallet:
 
     def next_change(self) -> int:
         """Return the first change index that no transaction has used."""
-        return max(self.known.used[1], self.book.next_place(1))
+        return max(self.known.used[1], self.book.next_index(1))
 
 
 def backend_unreachable(reason: str) -> ChainError:

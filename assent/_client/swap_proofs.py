@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.errors import Refused, UsageError
-from cluster.walletdb.swaps import Offered, Swaps
+from cluster.walletdb.swaps import StoredSwap, Swaps
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import PsbtRefused
@@ -19,9 +19,9 @@ def with_swap_proofs(
     psbt: bytes,
     wallet: Wallet,
     swaps: Swaps,
-    required: Offered | None = None,
+    required: StoredSwap | None = None,
     *,
-    sync: Callable[[Offered], object] = lambda _: None,
+    sync: Callable[[StoredSwap], object] = lambda _: None,
 ) -> bytes:
     """Return the PSBT with a proof on each output that funds a known swap.
 
@@ -62,7 +62,7 @@ def with_swap_proofs(
     return with_proofs(psbt, wallet.public, proofs, height, swaps.receipts())
 
 
-def _check_payable(offer: Offered, lock_sats: int | None, swaps: Swaps) -> None:
+def _check_payable(offer: StoredSwap, lock_sats: int | None, swaps: Swaps) -> None:
     invoice = offer.swap.invoice
     if any(sibling.preimage for sibling in swaps.of(invoice)):
         raise Refused(

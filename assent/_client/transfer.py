@@ -68,7 +68,7 @@ def pay(
     """Make a payment, or resume the open payment with the same outputs. `settle` lists the errors."""
     payment = _plan(client, wallet, transfer)
     if isinstance(payment, PendingPayment):
-        wallet.payments.note_followed(payment)
+        wallet.payments.note_resumed(payment)
         client.progress(PaymentResumed(payment.txid[::-1].hex(), is_broadcast=payment.state is State.SENT))
     pending = begin(client, wallet, transfer.payment_key, payment)
     if transfer.offline:

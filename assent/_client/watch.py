@@ -11,7 +11,7 @@ from assent._client.events import BackendLost
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.process.config import Config
 from cluster.walletdb.events import Events
-from cluster.walletdb.incoming import Coming
+from cluster.walletdb.incoming import MempoolWatcher
 from taproot import WalletPath
 
 __all__ = ["Activity", "watch"]
@@ -38,7 +38,9 @@ def watch(
     log, trouble = Events(wallet.book, confirmations), ""
     with ExitStack() as stack:
         mempool = (
-            stack.enter_context(closing(Coming(wallet.book, config.chain, config.socks))) if relay else None
+            stack.enter_context(closing(MempoolWatcher(wallet.book, config.chain, config.socks)))
+            if relay
+            else None
         )
         while True:
             if mempool is not None:

@@ -107,7 +107,7 @@ def _print_reply(
             "kept_by": nodes,
             "verdicts": verdicts.facts(),
         },
-        output.styled(text, level if view.heard_by_enough else Level.WARNING),
+        output.styled(text, level if view.is_delivered else Level.WARNING),
     )
 
 

@@ -115,7 +115,7 @@ def _holdings(wallet: SyncedWallet) -> Holdings:
         height=max(0, wallet.book.height),
         tip_s=0 if wallet.tip is None else wallet.tip.time_s,
         trouble=_short(wallet.trouble),
-        next_receive=max(wallet.known.used[0], wallet.book.next_place(0)),
+        next_receive=max(wallet.known.used[0], wallet.book.next_index(0)),
         history=history,
     )
 

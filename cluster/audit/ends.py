@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from cluster.audit.rebuilt import lost_lives
+from cluster.audit.rebuilt import lost_boots
 from cluster.audit.record_logs import RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
@@ -135,7 +135,7 @@ def _acknowledged(run: Run, result: Result) -> None:
     """Check that every request and transaction that a coordinator announced is in its record log."""
     all_logs = _Written.of(run.of_role("node", "coordinator"))
     for identity, name in {chain.identity: chain.name for chain in run.of_role("coordinator")}.items():
-        own, lost = _Written.of(run.chains_of(identity)), lost_lives(run, identity)
+        own, lost = _Written.of(run.chains_of(identity)), lost_boots(run, identity)
         reported: set[bytes] = set()
         unseen: set[bytes] = set()
         for spoken in (*run.letters.of(Kind.STATUS), *run.letters.of(Kind.FINAL)):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from cluster.audit.rebuilt import lost_lives, send_lost
+from cluster.audit.rebuilt import lost_boots, report_rebuilds
 from cluster.audit.record_logs import RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
@@ -25,7 +25,7 @@ def every_head(run: Run) -> Result:
     _check_copies(run, result)
     _check_stated_heads(run, result)
     _check_boots(run, result)
-    send_lost(run, result)
+    report_rebuilds(run, result)
     result.gaps += [
         f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
     ]
@@ -80,7 +80,7 @@ def _check_copies(run: Run, result: Result) -> None:
 
 def _check_stated_heads(run: Run, result: Result) -> None:
     reported: set[bytes] = set()
-    lost = {chain.identity: lost_lives(run, chain.identity) for chain in run.chains}
+    lost = {chain.identity: lost_boots(run, chain.identity) for chain in run.chains}
     for stated in run.letters.heads:
         chains = [chain for chain in run.chains if chain.identity == stated.sender]
         if not chains or stated.letter.header.boot_id in lost[stated.sender]:
@@ -101,7 +101,7 @@ def _check_boots(run: Run, result: Result) -> None:
     """Check that every boot id that a machine used has a start record in its log."""
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
-        explained.setdefault(chain.identity, set()).update(chain.boots, lost_lives(run, chain.identity))
+        explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))
     for (sender, boot_id), where in run.letters.boot_messages.items():
         if sender in explained and boot_id not in explained[sender]:
             text = "spoke in a life that its chain knows nothing of"

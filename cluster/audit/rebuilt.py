@@ -15,7 +15,7 @@ from cluster.messages.hello import Hello
 from cluster.messages.kinds import Kind
 
 
-def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:
+def lost_boots(run: Run, identity: bytes) -> frozenset[bytes]:
     """Return the boot ids that a rebuilt coordinator used in messages but that none of its databases records."""
     chains = [chain for chain in run.chains if chain.identity == identity]
     if not any(chain.rebuilt_at is not None for chain in chains):
@@ -24,14 +24,14 @@ def lost_lives(run: Run, identity: bytes) -> frozenset[bytes]:
     return frozenset(spoke.difference(*(chain.boots for chain in chains)))
 
 
-def send_lost(run: Run, result: Result) -> None:
+def report_rebuilds(run: Run, result: Result) -> None:
     """Report each rebuilt coordinator: as a gap if messages from its lost boots exist, otherwise as a note."""
     for chain in run.of_role("coordinator"):
         height = chain.rebuilt_at
         if height is None:
             continue
         began_ms = next(entry.body.at_ms for entry in chain.entries if entry.height == height)
-        lives = lost_lives(run, chain.identity)
+        lives = lost_boots(run, chain.identity)
         text = f"{chain.name}: its database was lost, and begins anew ({chain.file} record {height})"
         if not lives:
             result.notes.append(text)

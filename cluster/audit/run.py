@@ -152,7 +152,7 @@ class Run:
                 elif wallet is None:
                     why = "its wallet is not proven by any database or transcript here"
                 else:
-                    return understand(wallet.having_used(*used), message)
+                    return understand(wallet.with_used(*used), message)
             except (BadMessage, BadRequest) as bad:
                 why = str(bad)
         return why

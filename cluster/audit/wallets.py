@@ -11,7 +11,7 @@ from cluster.messages.kinds import KeygenFinal, Kind
 from cluster.records.held import WalletHeld
 from cluster.records.journal import WalletComplete, WalletRecord
 from cluster.wallets.charter import Charter
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
@@ -54,7 +54,7 @@ def _proven(
         for recovery_data in data:
             try:
                 wallet = read_wallet(decode(encoded, Charter), recovery_data, known_keys(others))
-            except (ValueError, KeygenTrouble):
+            except (ValueError, KeygenError):
                 continue
             if any(wallet.acknowledged(candidate) for candidate in acks):
                 return wallet.with_acks()

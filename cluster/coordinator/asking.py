@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, State, nodes_of
-from cluster.coordinator.news import News
+from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.machine.step import Now
@@ -26,7 +26,7 @@ PATIENCE_MS = 1_000
 MOST_PATIENCE_MS = 5_000
 
 
-class Asking:
+class ProposalFanout:
     """Tracks the last signers of each wallet and route, and asks the remaining nodes when needed."""
 
     def __init__(self, presence: Presence, choice: Choice, replies: SigningReplies) -> None:
@@ -35,7 +35,7 @@ class Asking:
         self._replies = replies
         self._last_signers: dict[tuple[bytes, str], tuple[bytes, ...]] = {}
         self._patience_ms = PATIENCE_MS
-        self.news = News(replies)
+        self.news = PaymentNotifier(replies)
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
         """Return the nodes to ask first: the last signers if all are available, otherwise every node on the route."""

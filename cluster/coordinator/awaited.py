@@ -34,7 +34,9 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
             pending[keygen.digest] = members - keygen.consents.keys()
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
-        people = persons - coordinator.people.who_said(request_id) if _waits_for_people(job) else frozenset()
+        people = (
+            persons - coordinator.people.who_replied(request_id) if _waits_for_people(job) else frozenset()
+        )
         pending[request_id] = frozenset(_silent(job)) | people
     return pending
 

@@ -104,7 +104,7 @@ class DrillHolder:
             return
         wallet = self._wallets.get(message.header.wallet_id)
         if wallet is None or not wallet.may_sign:
-            if self._presence.may_bring(message.header.wallet_id, self._roster):
+            if self._presence.may_restore(message.header.wallet_id, self._roster):
                 self._send(Kind.BUSY, message.header.sender, Busy(10_000), message, turn)
             else:
                 rejected = Status(Told.REJECTED, ("request-wallet",), ())
@@ -138,7 +138,7 @@ class DrillHolder:
             return
         drill.answers[message.header.sender] = message
         group = drill.wallet.routes[""].group
-        if len(body.pubnonces) == 1 and group.takes_nonces(body.pubnonces):
+        if len(body.pubnonces) == 1 and group.nonces_valid(body.pubnonces):
             drill.nonces[participant] = message
         else:
             drill.failed.add(participant)

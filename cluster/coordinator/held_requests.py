@@ -15,7 +15,7 @@ from cluster.records.journal import RequestRecord
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
-MAX_TOLD = 64
+MAX_RESTORE_MESSAGES = 64
 """The maximum number of restore messages per node and request. An honest node sends half as many at once."""
 
 
@@ -45,7 +45,7 @@ class HeldRequests:
             return
         # A rejected request is either invalid or uses addresses not yet known here. The node will offer it
         # again.
-        if self._jobs.room_for(header.sender, turn.now.wall_ms) and not fault_of(wallet, inner):
+        if self._jobs.has_capacity(header.sender, turn.now.wall_ms) and not fault_of(wallet, inner):
             turn.store(RequestRecord(turn.now.wall_ms, request), header.wallet_id)
 
     def parts(self, message: Message, parts: HeldParts, turn: Turn) -> None:
@@ -61,7 +61,7 @@ class HeldRequests:
             self._sessions.held_final(job, final, turn)
 
     def _job_of(self, message: Message) -> Job | None:
-        """Return the job that a message refers to, or None. Raise BadMessage for a non-member or past MAX_TOLD.
+        """Return the job that a message refers to, or None. Raise BadMessage for a non-member or a flood.
 
         These messages are costly to verify, especially for a quorum tree with many inputs.
         """
@@ -71,6 +71,6 @@ class HeldRequests:
         if job.subject.wallet.charter.participant(node) is None:
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         job.told[node] = job.told.get(node, 0) + 1
-        if job.told[node] > MAX_TOLD:
+        if job.told[node] > MAX_RESTORE_MESSAGES:
             raise BadMessage("held-often", "too many restore messages for this request")
         return job

@@ -20,11 +20,11 @@ from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedRecord, Wal
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.used import vouched_indexes
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
-MAX_DOUBTED = 64
+MAX_UNPROVEN = 64
 """The maximum number of unacknowledged wallets kept in memory for each node that offered them."""
 
 
@@ -60,7 +60,7 @@ class HeldWallets:
             charter = decode(held.charter, Charter)
             check_charter(charter, self._roster)
             wallet = read_wallet(charter, held.recovery_data, known_keys(self._keygens.wallets))
-        except (ValueError, RosterError, KeygenTrouble):
+        except (ValueError, RosterError, KeygenError):
             raise BadMessage("held-wallet", "not a valid wallet of this cluster") from None
         known = self._keygens.wallets.get(charter.wallet_id)
         if known is not None and (known.may_sign or not held.acks):
@@ -84,7 +84,7 @@ class HeldWallets:
         self._unproven[offer] = self._unproven.pop(offer, _Unproven(held, wallet))
         self._unproven[offer].brought_by.add(node)
         brought = [key for key, unproven in self._unproven.items() if node in unproven.brought_by]
-        for old in brought[:-MAX_DOUBTED]:
+        for old in brought[:-MAX_UNPROVEN]:
             self._unproven[old].brought_by.discard(node)
             if not self._unproven[old].brought_by:
                 del self._unproven[old]
@@ -159,5 +159,5 @@ class HeldWallets:
     def _catch_up(self, wallet: Wallet, turn: Turn) -> None:
         """Advance the wallet's used address indexes to those that enough members report."""
         known, used = self._keygens.wallets[wallet.wallet_id], vouched_indexes(wallet.charter, self._used)
-        if used is not None and known.having_used(*used) is not known:
+        if used is not None and known.with_used(*used) is not known:
             turn.store(UsedRecord(turn.now.wall_ms, *used), wallet.wallet_id)

@@ -68,7 +68,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         """Return the open jobs, oldest first."""
         return [job for job in self.whole.values() if job.state == State.OPEN]
 
-    def room_for(self, client: bytes, wall_ms: int) -> bool:
+    def has_capacity(self, client: bytes, wall_ms: int) -> bool:
         """Return True if the global limit and the client's quota allow one more request."""
         return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms)
 
@@ -100,7 +100,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         """Return True if this request is open, unread, ended or archived."""
         return request_id in self.whole or request_id in self.unread or self.trace(request_id) is not None
 
-    def knows_whole(self, request_id: bytes) -> bool:
+    def is_in_memory(self, request_id: bytes) -> bool:
         """Return True if this request is in memory, whether open, unread or ended."""
         return request_id in self.whole or request_id in self.unread or request_id in self.ended
 
@@ -162,7 +162,7 @@ class Jobs(RequestStore[Job, JobTrace]):
                 item.state, item.parts = State.COSIGNING, parts
             case FinalRecord(request_id=request_id):
                 # otherwise it is archived, and the record only marks addresses as used
-                if self.knows_whole(request_id):
+                if self.is_in_memory(request_id):
                     item = self._item(request_id)
                     item.state, item.codes, item.parts = State.FINAL, (), ()
                     item.final = Final(entry.signatures, entry.signers, entry.transaction)

@@ -29,7 +29,7 @@ from cluster.records.journal import (
 )
 from cluster.requests.approvals import member_consent_fault
 from cluster.roster.roster import Roster, RosterError, digest
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.scheme_table import gather
 from cluster.wallets.wallet import known_keys, read_wallet
 
@@ -149,7 +149,7 @@ class KeygenHandler:
         messages = tuple(keygen.firsts[i] for i in range(keygen.charter.n))
         try:
             gather(keygen.charter, messages, known_keys(self.wallets))
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             self._blame(keygen, trouble, turn)
             self._fail(keygen, trouble.code, trouble.culprits, turn)
             return
@@ -169,7 +169,7 @@ class KeygenHandler:
         if len(seconds) == keygen.charter.n:
             try:
                 recovery_data = keygen.gathering.finish([seconds[i] for i in range(keygen.charter.n)])[1]
-            except KeygenTrouble as trouble:
+            except KeygenError as trouble:
                 for culprit in trouble.culprits:
                     keygen.seconds.pop(culprit, None)
                 keygen.code = trouble.code
@@ -186,7 +186,7 @@ class KeygenHandler:
         """Store the generated wallet. If it is invalid, fail this key generation instead of crashing."""
         try:
             read_wallet(keygen.charter, recovery_data, known_keys(self.wallets))
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             self._fail(keygen, trouble.code, (), turn)
             return
         turn.store(WalletRecord(turn.now.wall_ms, keygen.exact, recovery_data), keygen.charter.wallet_id)
@@ -224,7 +224,7 @@ class KeygenHandler:
             self._replies.send(Kind.KEYGEN_FAULT, member.identity, KeygenFault(code, culprits), keygen, turn)
         self._replies.send_to_client(keygen, keygen.client, turn)
 
-    def _blame(self, keygen: Keygen, trouble: KeygenTrouble, turn: Turn) -> None:
+    def _blame(self, keygen: Keygen, trouble: KeygenError, turn: Turn) -> None:
         """Store one complaint for each participant that sent an invalid contribution."""
         for culprit in trouble.culprits:
             if culprit not in keygen.culprits:

@@ -16,16 +16,16 @@ from cluster.machine.turn import Turn
 from cluster.messages.kinds import Final, Kind, Propose
 
 RUN = 3
-GATHER_MS = 250
+BATCH_MS = 250
 """After `RUN` payments that each follow the last within this time, notifications are batched for this long."""
 
-MOST_GATHERED = 16
+MAX_BATCH = 16
 
 LATE = 64
 """The number of recent payments kept for resending to a node that was busy."""
 
 
-class News:
+class PaymentNotifier:
     """The in-memory queue of payments that some node has not been notified of."""
 
     def __init__(self, replies: SigningReplies) -> None:
@@ -46,12 +46,12 @@ class News:
         if not job.spared:
             return
         self._run = self._run + 1 if now_ms < self._run_until_ms else 1
-        self._run_until_ms = now_ms + GATHER_MS
+        self._run_until_ms = now_ms + BATCH_MS
         if not self._batch:
-            self._batch_until_ms = now_ms + GATHER_MS
+            self._batch_until_ms = now_ms + BATCH_MS
         self._batch.append(job)
         # Never delay a swap: a node must know of it to refuse to pay its invoice again.
-        if self._run <= RUN or len(self._batch) >= MOST_GATHERED or job.subject.spend.swaps:
+        if self._run <= RUN or len(self._batch) >= MAX_BATCH or job.subject.spend.swaps:
             self.send_to_all(turn)
 
     def before_asking(self, nodes: Container[bytes], turn: Turn) -> None:

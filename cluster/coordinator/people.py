@@ -35,7 +35,7 @@ from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
 
-MAX_WORDS = 16
+MAX_REPLIES = 16
 """The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""
 
 MAX_LISTED = 512
@@ -157,7 +157,12 @@ class PeopleHandler:
             return bad.code
         old = self._replies.get(subject.request_id, {}).get(message.header.sender)
         is_repeat = old is not None and old.letter.signed == message.signed
-        if old is not None and old.count >= MAX_WORDS and (body.yes or not _body(old).yes) and not is_repeat:
+        if (
+            old is not None
+            and old.count >= MAX_REPLIES
+            and (body.yes or not _body(old).yes)
+            and not is_repeat
+        ):
             return "person-too-often"
         return ""
 
@@ -166,7 +171,7 @@ class PeopleHandler:
         """True while any reply or receipt is still held."""
         return bool(self._replies)
 
-    def who_said(self, request_id: bytes) -> frozenset[bytes]:
+    def who_replied(self, request_id: bytes) -> frozenset[bytes]:
         """Return the identity keys of the approvers who have replied to a request."""
         return frozenset(self._replies.get(request_id, {}))
 

@@ -145,7 +145,7 @@ class Keygens:
             case CopyConfirmed(ack=ack) if wallet_id in self.wallets:
                 self._acknowledged(wallet_id, ack)
             case FinalRecord() | UsedRecord():
-                used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
+                used = self.wallets[wallet_id].with_used(entry.next_receive, entry.next_change)
                 self._wallets[wallet_id] = used
             case _:
                 pass

@@ -79,7 +79,7 @@ class Presence:
         seen = self._seen.get(who)
         return seen.hello if seen is not None else None
 
-    def may_bring(self, wallet_id: bytes, roster: Roster) -> bool:
+    def may_restore(self, wallet_id: bytes, roster: Roster) -> bool:
         """Return True if a node may yet restore this wallet, because it lists the wallet or has sent no `Hello`."""
         hellos = [self.hello(node.identity) for node in roster.nodes]
         return any(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from cluster.coordinator.asking import Asking
+from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import Choice
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
@@ -45,7 +45,7 @@ SESSION_LIFE_MS = 8_000
 class Sessions:
     """Runs the signing sessions of the coordinator's requests."""
 
-    def __init__(self, jobs: Jobs, choice: Choice, asking: Asking, replies: SigningReplies) -> None:
+    def __init__(self, jobs: Jobs, choice: Choice, asking: ProposalFanout, replies: SigningReplies) -> None:
         self._jobs = jobs
         self._choice = choice
         self._asking = asking
@@ -129,7 +129,7 @@ class Sessions:
             return
         first = session.psigs.get(node)
         if first is not None:  # a repeat; the first copy was already checked
-            if first[0] != body.psigs and job.subject.route.group.gives_nonces:
+            if first[0] != body.psigs and job.subject.route.group.uses_nonces:
                 job.culprits[node] = "psig-twice"
                 self._store_complaint(job, node, (first[1], message.signed), turn)
             return
@@ -346,7 +346,7 @@ def _is_part(
 ) -> bool:
     """Return True if `psigs` are participant `me`'s valid partial signatures for the session with this id."""
     counts = {len(psigs), *(len(signer.pubnonces) for signer in signers)}
-    if counts != {subject.count} or not subject.route.group.gives_nonces:
+    if counts != {subject.count} or not subject.route.group.uses_nonces:
         return False
     try:
         if subject.session_id(signers) != session_id:

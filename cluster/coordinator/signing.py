@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from cluster.coordinator.asking import Asking
+from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import Choice
 from cluster.coordinator.fitting import BEHIND, COIN_BYTES, fault_of, is_too_large
 from cluster.coordinator.held_requests import HeldRequests
@@ -68,7 +68,7 @@ class SigningHandler:
         self.jobs = Jobs(wallets, chain)
         self._replies = SigningReplies(presence)
         choice = Choice(roster, presence)
-        self._asking = Asking(presence, choice, self._replies)
+        self._asking = ProposalFanout(presence, choice, self._replies)
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._checked_at_ms: int | None = None
@@ -83,13 +83,13 @@ class SigningHandler:
             return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign:
-            if self._presence.may_bring(header.wallet_id, self._roster):
+            if self._presence.may_restore(header.wallet_id, self._roster):
                 # the coordinator lost its data, and the nodes may restore the wallet
                 self._busy(header, turn)
             else:
                 self._replies.reject(header, "request-wallet", turn)
             return
-        if not self.jobs.room_for(header.sender, turn.now.wall_ms):
+        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms):
             self._busy(header, turn)
             return
         code = "" if self._is_read_later(wallet, message, turn) else fault_of(wallet, message)
@@ -282,7 +282,7 @@ class SigningHandler:
             )
         if len(body.pubnonces) != job.subject.nonce_count:
             raise BadMessage("nonces-count", "expected one nonce per signing task")
-        if not job.subject.route.group.takes_nonces(body.pubnonces):
+        if not job.subject.route.group.nonces_valid(body.pubnonces):
             if node not in job.culprits:
                 job.culprits[node] = "nonces-invalid"
                 turn.store(

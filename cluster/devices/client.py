@@ -74,7 +74,7 @@ REQUEST_LIFE_MS = 24 * 3_600_000
 class Client(Device):
     """A client of one cluster. It uses one coordinator at a time, and resends the same request after a failover."""
 
-    FALSEHOODS = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
+    FAILOVER_CODES = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
 
     def __init__(self, *, book: WalletBook, **enrolled: Unpack[Enrolled]) -> None:
         """Resume from the state in `book` (see `WalletBook.of`)."""
@@ -178,7 +178,7 @@ class Client(Device):
         )
         return drill, self._said(turn)
 
-    def try_out(self, read: Subject, now: Now, entropy: bytes) -> tuple[Trial, Step]:
+    def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[Trial, Step]:
         """Start a trial, which asks each node how it would judge a payment without storing or signing anything."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
@@ -253,7 +253,7 @@ class Client(Device):
         """Mark unfinished requests as unsent, so that the next coordinator receives the identical messages."""
         for view in self.signing.values():
             if view.open:
-                view.ask_another()
+                view.reset_claims()
         for plan in self.keygen.values():
             if plan.wallet is None and plan.state not in ENDED:
                 plan.state = Told.UNSENT
@@ -369,14 +369,14 @@ class Client(Device):
         try:
             view.receive(status, now.wall_ms)
         except BadMessage:
-            view.ask_another()  # discard everything that this coordinator reported
+            view.reset_claims()  # discard everything that this coordinator reported
             self._turning.doubt(self.coordinator)
             raise
         given_up = view.final is None and (view.state in ENDED or view.hopeless)
         if not given_up:
             view.given_up_by.clear()  # every coordinator must report the failure again
         elif not view.is_over(now.wall_ms) and not self._asked_all(view):
-            view.ask_another()
+            view.reset_claims()
 
     def _drill_ends(self, drill: DrillView, sender: bytes) -> bool:
         """Return True if a drill is over, because all nodes signed or no other coordinator is left to ask."""

@@ -32,7 +32,7 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.drills import proven
 from cluster.requests.subject import Signed, Subject, check_parts
 from cluster.wallets.charter import Charter
-from cluster.wallets.scheme import Blame, KeygenTrouble, Known
+from cluster.wallets.scheme import Blame, KeygenError, Known
 from cluster.wallets.scheme_table import SCHEMES
 from cluster.wallets.wallet import Wallet, read_wallet
 from taproot import SignedTransaction
@@ -137,7 +137,7 @@ class SigningView:
         }
         return not self._possible_without(refusing)
 
-    def ask_another(self) -> None:
+    def reset_claims(self) -> None:
         """Discard the coordinator's unverified claims about the request, keeping what the nodes signed."""
         self.state, self.codes = Told.UNSENT, ()
         for seen in self.nodes.values():
@@ -197,7 +197,7 @@ class KeygenView:
         """Accept the finished wallet. Raise BadMessage if its recovery data or any acknowledgement is invalid."""
         try:
             wallet = read_wallet(self.charter, final.recovery_data, known)
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             raise BadMessage(trouble.code, "the recovery data does not match the charter") from None
         if not wallet.acknowledged(final.acks):
             raise BadMessage("keygen-acks", "an acknowledgement is missing")

@@ -12,7 +12,7 @@ from typing import ClassVar, TypedDict, Unpack
 
 from msgspec.structs import replace
 
-from cluster.devices.failover import Turning
+from cluster.devices.failover import Failover
 from cluster.errors import one_line
 from cluster.machine.clocks_apart import Apart, OtherClocks, apart
 from cluster.machine.step import Now, Outgoing, Step
@@ -40,7 +40,7 @@ class Enrolled(TypedDict):
 class Device(ABC):
     """A state machine without I/O that talks to coordinators. Subclasses define the requests and handle the replies."""
 
-    FALSEHOODS: ClassVar[frozenset[str]] = frozenset()
+    FAILOVER_CODES: ClassVar[frozenset[str]] = frozenset()
     """The BadMessage codes that no honest coordinator causes. Any of them triggers a failover."""
 
     def __init__(self, **enrolled: Unpack[Enrolled]) -> None:
@@ -48,7 +48,7 @@ class Device(ABC):
         self.trouble = ""
         self._clocks = OtherClocks()
         self._roster_digest = enrolled["roster_digest"]
-        self._turning = Turning(enrolled["coordinators"])
+        self._turning = Failover(enrolled["coordinators"])
         self._message_signer = MessageSigner(
             enrolled["identity"], self.roster.cluster_id, enrolled["boot_id"]
         )
@@ -80,7 +80,7 @@ class Device(ABC):
             self._turning.heard(sender, now.monotonic_ms)
         except BadMessage as bad:
             self.trouble = one_line(str(bad))
-            if bad.code in self.FALSEHOODS:
+            if bad.code in self.FAILOVER_CODES:
                 self._turning.doubt(sender)
         return self._end(turn)
 

@@ -10,11 +10,11 @@ SILENT_MS = 6_000
 STALLED_MS = 30_000
 """Fail over if work is still pending after this long. The previous coordinator continues with its requests."""
 
-DOUBTED_MS = 2_000
+MIN_FAILOVER_MS = 2_000
 """The minimum time between failovers caused by a suspect reply, which prevents a busy loop."""
 
 
-class Turning:
+class Failover:
     """Round-robin failover among a roster's coordinators. `turned` counts the failovers."""
 
     def __init__(self, coordinators: Sequence[bytes]) -> None:
@@ -52,7 +52,7 @@ class Turning:
             self._since_ms = self._heard_at_ms = now_ms
         is_silent = now_ms - self._heard_at_ms >= SILENT_MS
         is_stalled = stalls and now_ms - self._since_ms >= STALLED_MS
-        rested = self._turned_ms is None or now_ms - self._turned_ms >= DOUBTED_MS
+        rested = self._turned_ms is None or now_ms - self._turned_ms >= MIN_FAILOVER_MS
         if len(self.all) == 1 or not (is_silent or is_stalled or (self._doubted and rested)):
             return False
         self._turned_ms = now_ms

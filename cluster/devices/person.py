@@ -14,8 +14,8 @@ from typing import Unpack
 from cluster.devices.client_views import check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_book import PersonBook
-from cluster.devices.person_changes import ChangesSeen
-from cluster.devices.person_freezes import FreezesSaid, FreezeView
+from cluster.devices.person_changes import PolicyChangeViews
+from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
@@ -51,7 +51,7 @@ from cluster.requests.policy_changes import ReadTexts
 from cluster.requests.subject import understand
 from cluster.roster.roster import RosterError
 from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_FETCHED = 8
@@ -77,10 +77,10 @@ class Person(Device):
         self.unread: dict[bytes, str] = {}
         self.wanted: set[bytes] | None = None
         self._ahead_ms: dict[bytes, int] = {}
-        self.changes = ChangesSeen(
+        self.changes = PolicyChangeViews(
             self.roster, self._message_signer.public, self._turning, read_texts, book.answers
         )
-        self.freezes = FreezesSaid(self.roster, self._message_signer.public, self._turning)
+        self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Refresh the list of open requests and fetch those with ids in `wanted`, or all if it is None."""
@@ -121,13 +121,13 @@ class Person(Device):
         self._said_at_ms = None
         return self._end(turn)
 
-    def look_at_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
+    def refresh_changes(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Refresh the list of announced policy changes and fetch those with ids in `wanted`, or all if it is None."""
         turn = self._turn(now, entropy)
         self.changes.look(wanted, turn)
         return self._end(turn)
 
-    def says_of_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+    def answer_change(self, change_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
         """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
         self.changes.says(change_id, yes, turn)
@@ -139,7 +139,7 @@ class Person(Device):
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
     @property
-    def has_looked(self) -> bool:
+    def is_loaded(self) -> bool:
         """True once every wanted wallet and request in the list was fetched or found to be invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
 
@@ -148,7 +148,7 @@ class Person(Device):
         """How far this machine's clock is ahead of the closest coordinator clock. Any single coordinator may lie."""
         return min(self._ahead_ms.values(), key=abs, default=0)
 
-    def speak_to(self, coordinator: bytes, now: Now, entropy: bytes) -> Step:
+    def use_coordinator(self, coordinator: bytes, now: Now, entropy: bytes) -> Step:
         """Switch to this coordinator, since another may hide open requests."""
         self._turning.turn_to(coordinator, now.monotonic_ms)
         turn = self._turn(now, entropy)
@@ -257,7 +257,7 @@ class Person(Device):
                 if not self.wallets.keys() >= self._awaited_wallets(charter):
                     return  # fetched again once the wallets that its leaves refer to have arrived
                 wallet = read_wallet(charter, shown.recovery_data, known_keys(self.wallets))
-            except (ValueError, RosterError, KeygenTrouble):
+            except (ValueError, RosterError, KeygenError):
                 raise self._unreadable(wallet_id, "wallet-invalid") from None
             if wallet.wallet_id != wallet_id or not wallet.acknowledged(shown.acks):
                 raise self._unreadable(wallet_id, "wallet-acks")
@@ -268,7 +268,7 @@ class Person(Device):
         elif encode(known.charter) != shown.charter:
             raise BadMessage("wallet-changed", "the charter differs from the stored one with this wallet id")
         used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
-        self.wallets[wallet_id] = known.having_used(*used)
+        self.wallets[wallet_id] = known.with_used(*used)
 
     def _awaited_wallets(self, charter: Charter) -> set[bytes]:
         """Return the ids of the wallets that the charter's leaves refer to and that the coordinator may still send."""

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.devices.device import REPEAT_MS
-from cluster.devices.failover import Turning
+from cluster.devices.failover import Failover
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
@@ -74,11 +74,11 @@ class ChangeView:
         return (f"{name} wants a looser policy: version {version}, {digest}", *in_words(self.reading))
 
 
-class ChangesSeen:
+class PolicyChangeViews:
     """The policy changes of all nodes as one approver sees them, and that approver's replies."""
 
     def __init__(
-        self, roster: Roster, me: bytes, turning: Turning, read: ReadTexts, answers: Mapping[bytes, bool]
+        self, roster: Roster, me: bytes, turning: Failover, read: ReadTexts, answers: Mapping[bytes, bool]
     ) -> None:
         """Start with no changes fetched. `answers` holds the approver's stored replies, by change id."""
         self._roster = roster
@@ -152,7 +152,7 @@ class ChangesSeen:
     # Fetching and retries.
 
     @property
-    def has_looked(self) -> bool:
+    def is_loaded(self) -> bool:
         """True once every wanted change in the list was fetched or found to be invalid."""
         return self.listed is not None and not self._missing()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.devices.failover import Turning
+from cluster.devices.failover import Failover
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, open_inner
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
@@ -33,7 +33,7 @@ class FreezeView:
         return max(0, charter.t - (charter.n - len(self.holding)))
 
     @property
-    def stops_it(self) -> bool:
+    def blocks_signing(self) -> bool:
         """True if too few unfrozen nodes remain to sign, assuming that the receipts are honest."""
         return self.liars > 0
 
@@ -43,10 +43,10 @@ class FreezeView:
         return all(member.identity in self.receipts for member in self.wallet.charter.members)
 
 
-class FreezesSaid:
+class FreezeRequests:
     """The freezes that an approver has requested since the device started."""
 
-    def __init__(self, roster: Roster, me: bytes, turning: Turning) -> None:
+    def __init__(self, roster: Roster, me: bytes, turning: Failover) -> None:
         self._roster = roster
         self._me = me
         self._turning = turning

@@ -57,7 +57,7 @@ class RequestView:
         )
 
     @property
-    def heard_by_enough(self) -> bool:
+    def is_delivered(self) -> bool:
         """True if one node has the approval, or enough nodes have the rejection to block signing.
 
         A report that the request is already signed settles only an approval, because a coordinator that

@@ -174,4 +174,4 @@ class WalletBook:
     def _used(self, wallet_id: bytes, next_receive: int, next_change: int) -> None:
         proposed = self.of_wallet(wallet_id)
         assert proposed.wallet is not None  # only a finished wallet has used addresses
-        proposed.wallet = proposed.wallet.having_used(next_receive, next_change)
+        proposed.wallet = proposed.wallet.with_used(next_receive, next_change)

@@ -143,7 +143,7 @@ def _read(evidence: Evidence) -> _Case:
         raise NotProven("the request is not from a client of this roster")
     if header.wallet_id != wallet.wallet_id:
         raise NotProven("the request is about another wallet")
-    used = wallet.with_acks().having_used(evidence.next_receive, evidence.next_change)
+    used = wallet.with_acks().with_used(evidence.next_receive, evidence.next_change)
     try:
         subject = understand(used, request)
     except BadRequest as bad:
@@ -231,7 +231,7 @@ def _psig_count(case: _Case) -> Finding:
 def _psig_twice(case: _Case) -> Finding:
     """Prove that a node sent two different partial signatures for a session, where only one value can be valid."""
     messages = case.of(Kind.PARTIAL_SIGNATURES)
-    if len(messages) != 2 or not case.subject.route.group.gives_nonces:
+    if len(messages) != 2 or not case.subject.route.group.uses_nonces:
         raise NotProven("expected two replies to one session")
     first, second = messages
     case.member(first)
@@ -249,7 +249,7 @@ def _nonces_invalid(case: _Case) -> Finding:
     case.member(message)
     assert isinstance(message.body, Nonces)
     group = case.subject.route.group
-    if not group.gives_nonces or group.takes_nonces(message.body.pubnonces):
+    if not group.uses_nonces or group.nonces_valid(message.body.pubnonces):
         raise NotProven("the nonces are valid curve points")
     return case.found(message, "its public nonces are no points of the curve")
 

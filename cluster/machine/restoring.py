@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from cluster.messages.codec import BadMessage
 from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 
-_REPLAY_ERRORS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest, KeygenTrouble)
+_REPLAY_ERRORS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest, KeygenError)
 
 
 @contextmanager

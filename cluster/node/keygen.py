@@ -41,7 +41,7 @@ from cluster.records.offline import KeygenDealt
 from cluster.requests.approvals import consent_fault
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.charter_summary import charter_lines, participant_names
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor
 
@@ -148,7 +148,7 @@ class KeygenHandler:
         if plan.session_id != session_id:
             try:
                 plan.message1 = self._first_message(plan, session_id, turn)
-            except KeygenTrouble as trouble:
+            except KeygenError as trouble:
                 self._fail(message, plan, trouble, turn)
                 return
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
@@ -185,11 +185,11 @@ class KeygenHandler:
         if any(p.charter.index == plan.charter.index and p.stage in SIGNED for p in self.plans.values()):
             # Recovery data names host keys, not wallets. If one host key signed two transcripts, either would
             # be valid for both wallets, and one key would be governed by two policies.
-            self._fail(msg, plan, KeygenTrouble("keygen-index"), turn)
+            self._fail(msg, plan, KeygenError("keygen-index"), turn)
             return
         try:
             message2 = self._vault.keygen_second(plan.charter, plan.session_id, message, turn.random())
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             if trouble.investigate:
                 plan.fault = KeygenFault(trouble.code, trouble.culprits)
                 turn.reply(msg, Kind.KEYGEN_FAULT, plan.fault)
@@ -213,7 +213,7 @@ class KeygenHandler:
             return
         try:
             trouble = self._vault.keygen_investigate(plan.charter, plan.session_id, message)
-        except KeygenTrouble as lost:
+        except KeygenError as lost:
             trouble = lost
         self._fail(msg, plan, trouble, turn)
 
@@ -224,7 +224,7 @@ class KeygenHandler:
             return
         try:
             wallet, recovery_data = self._finish(plan, message.header.session_id, body)
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             self._reply_fault(message, trouble.code, trouble.culprits, turn)
             return
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
@@ -244,7 +244,7 @@ class KeygenHandler:
         try:
             check_own_descriptor(wallet.public)
         except ValueError:
-            raise KeygenTrouble("keygen-addresses") from None
+            raise KeygenError("keygen-addresses") from None
         return wallet, recovery_data
 
     def _abort(self, message: Message, code: str, turn: Turn) -> None:
@@ -355,7 +355,7 @@ class KeygenHandler:
         assert index is not None  # checked by Plans.consider
         return index
 
-    def _fail(self, message: Message, plan: Plan, trouble: KeygenTrouble, turn: Turn) -> None:
+    def _fail(self, message: Message, plan: Plan, trouble: KeygenError, turn: Turn) -> None:
         """End the session without a key, and report the fault. The report is repeated whenever it is asked for."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)

@@ -121,7 +121,7 @@ class Plans:
                 plan.stage, plan.acks = Stage.COMPLETE, acks
                 self._wallets[wallet_id] = self.wallets[wallet_id].with_acks()
             case SignedRecord() | FinalRecord() | UsedRecord():
-                used = self.wallets[wallet_id].having_used(entry.next_receive, entry.next_change)
+                used = self.wallets[wallet_id].with_used(entry.next_receive, entry.next_change)
                 self._wallets[wallet_id] = used
             case _:
                 pass

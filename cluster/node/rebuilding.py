@@ -89,7 +89,7 @@ class HoldingHandler:
         wallet = self._wallets.get(command.wallet_id)
         if wallet is None:
             raise ValueError("this node has no such wallet")
-        used = wallet.said_used(command.next_receive, command.next_change)
+        used = wallet.with_claimed_use(command.next_receive, command.next_change)
         turn.store(UsedRecord(turn.now.wall_ms, *used.next_indexes), command.wallet_id)
         self._listed_wallets.clear()
 

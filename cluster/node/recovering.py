@@ -13,7 +13,7 @@ from cluster.records.journal import CopyConfirmed, RosterRecord, WalletComplete,
 from cluster.records.log import Record
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 
 __all__ = ["records_again"]
@@ -55,7 +55,7 @@ def records_again(
             )
         try:
             vault.recover(charter, backup.recovery_data, known_keys(recovered))
-        except (KeygenTrouble, ValueError) as error:
+        except (KeygenError, ValueError) as error:
             raise ConfigError(
                 f"this seed phrase gives no share of wallet {charter.name} ({error}); check that it is this node's",
                 code="wrong-seed",

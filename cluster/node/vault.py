@@ -23,7 +23,7 @@ from cluster.wallets.frost import FrostShare
 from cluster.wallets.musig2 import Musig2Share
 from cluster.wallets.outputs import participant_keys
 from cluster.wallets.routes import other_ids
-from cluster.wallets.scheme import Dealing, KeygenTrouble, Known, Nonces, Part, Share, Signer, at_once
+from cluster.wallets.scheme import KeygenError, KeygenParticipant, Known, Nonces, Part, Share, Signer, at_once
 from cluster.wallets.scheme_table import secret_scheme_of
 from cluster.wallets.single import SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -41,7 +41,7 @@ class NoncesGone(Exception):
 @dataclass(slots=True)
 class _Keygen:
     session_id: bytes
-    dealing: Dealing
+    dealing: KeygenParticipant
 
 
 @dataclass(slots=True)
@@ -179,7 +179,7 @@ class Vault:
         return dealing.message1
 
     def keygen_second(self, charter: Charter, session_id: bytes, message: bytes, entropy: bytes) -> bytes:
-        """Return this participant's second message. Raises KeygenTrouble on failure."""
+        """Return this participant's second message. Raises KeygenError on failure."""
         return self._running(charter, session_id).second(message, entropy)
 
     def keygen_runs(self, charter: Charter, session_id: bytes) -> bool:
@@ -188,10 +188,10 @@ class Vault:
         return keygen is not None and keygen.session_id == session_id
 
     def keygen_finish(self, charter: Charter, session_id: bytes, message: bytes) -> bytes:
-        """Verify the coordinator's certificate and return the recovery data. Raises KeygenTrouble on failure."""
+        """Verify the coordinator's certificate and return the recovery data. Raises KeygenError on failure."""
         return self._running(charter, session_id).finish(message)
 
-    def keygen_investigate(self, charter: Charter, session_id: bytes, message: bytes) -> KeygenTrouble:
+    def keygen_investigate(self, charter: Charter, session_id: bytes, message: bytes) -> KeygenError:
         """Return who is at fault for a failed second step, according to the investigation message."""
         return self._running(charter, session_id).investigate(message)
 
@@ -201,10 +201,10 @@ class Vault:
         if keygen is not None:
             keygen.dealing.wipe()
 
-    def _running(self, charter: Charter, session_id: bytes) -> Dealing:
+    def _running(self, charter: Charter, session_id: bytes) -> KeygenParticipant:
         keygen = self._keygens.get(charter.wallet_id)
         if keygen is None or keygen.session_id != session_id:
-            raise KeygenTrouble("keygen-lost")
+            raise KeygenError("keygen-lost")
         return keygen.dealing
 
     # Existing keys.
@@ -212,7 +212,7 @@ class Vault:
     def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
         """Verify recovery data against the charter, derive this node's shares and return the wallet.
 
-        Raises KeygenTrouble if the data is invalid or this node is not a member.
+        Raises KeygenError if the data is invalid or this node is not a member.
         """
         wallet = read_wallet(charter, recovery_data, known)
         secrets = self.secrets(charter.index)
@@ -225,7 +225,7 @@ class Vault:
             None,
         )
         if me is None:
-            raise KeygenTrouble("recovery-data")
+            raise KeygenError("recovery-data")
         main = secret_scheme_of(charter).recover(charter, secrets, recovery_data)
         shares = {plan.name: self._leaf_share(charter, plan, me, secrets, known) for plan in charter.leaves}
         held = {name: share for name, share in shares.items() if share is not None}

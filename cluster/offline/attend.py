@@ -27,7 +27,7 @@ _SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_
 
 
 @dataclass(frozen=True, slots=True)
-class Wishes:
+class RunOptions:
     """The owner's options for a run: a new policy, the size of new nonce pools, and whether to accept an old bundle."""
 
     policy: PolicyProposed | None = None
@@ -35,7 +35,7 @@ class Wishes:
     older: bool = False
 
 
-def attend(run: OfflineRun, owner: Owner, options: Wishes) -> SignedMessage | None:
+def attend(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
     """Process a bundle and the owner's options. Return the signed answer, or None if there is nothing to send back."""
     if not options.older:
         run.check_age()

@@ -13,7 +13,7 @@ from cluster.requests.bundles import most_quorums, seat_of
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
 from cluster.wallets.routes import Route
-from cluster.wallets.scheme import Signer, bound_to
+from cluster.wallets.scheme import Signer, session_binding
 from curve import tagged_hash
 from policy.quorum import Conditions, Seat
 
@@ -51,7 +51,7 @@ class Company:
         return [f"{text}, as another offline device does not count" for _, text in demands.faults(proven)]
 
 
-def read_companies(
+def verify_quorums(
     bundle: Bundle, reserved: Mapping[bytes, Reserved], subject: Subject, roster: Roster, me: int
 ) -> list[Company]:
     """Verify and return all quorums in a bundle. Raise BadMessage if any fails verification."""
@@ -68,11 +68,13 @@ def read_companies(
         others = [Signer(item.participant, item.pubnonces) for item in online]
         others += [Signer(item, pools[item][at : at + subject.count]) for item, at in drawn.items()]
         for nonces in (other.pubnonces for other in others):
-            if len(nonces) != subject.nonce_count or not subject.route.group.takes_nonces(nonces):
+            if len(nonces) != subject.nonce_count or not subject.route.group.nonces_valid(nonces):
                 raise BadMessage("order-nonces", "a signer's nonces are not valid")
         seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in online]
         seats += [seat_of(roster, members[item].identity, NO_ID) for item in drawn]
-        digest = tagged_hash("assent/company", bundle.pool or NO_ID, bound_to(others, ()), encode(quorum))
+        digest = tagged_hash(
+            "assent/company", bundle.pool or NO_ID, session_binding(others, ()), encode(quorum)
+        )
         verified.append(Company(signers, tuple(others), tuple(seats), online, first, digest))
     return verified
 

@@ -20,13 +20,13 @@ BUNDLE_VERSION = 1
 _CHECK_BYTES = 4
 
 
-class There(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundleEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A signed `Bundle` for an air-gapped signer."""
 
     bundle: SignedMessage
 
 
-class Back(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class AnswerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An air-gapped signer's signed `BundleAnswer`."""
 
     answer: SignedMessage
@@ -45,8 +45,8 @@ class ParticipantEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_f
     said: bytes
 
 
-Content = There | Back | ServerEnvelope | ParticipantEnvelope
-_KINDS: tuple[type[Content], ...] = (There, Back, ServerEnvelope, ParticipantEnvelope)
+Content = BundleEnvelope | AnswerEnvelope | ServerEnvelope | ParticipantEnvelope
+_KINDS: tuple[type[Content], ...] = (BundleEnvelope, AnswerEnvelope, ServerEnvelope, ParticipantEnvelope)
 
 
 def wrap(content: Content) -> bytes:

@@ -25,7 +25,7 @@ from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 
 
-class Drawer(Protocol):
+class PoolStorage(Protocol):
     """Storage for nonce pools, by wallet id. It is separate from the record log, which can never erase anything."""
 
     def read(self, wallet_id: bytes) -> bytes:
@@ -63,7 +63,7 @@ class Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 class Pools:
     """A node's nonce pools, checked against the state that its record log expects."""
 
-    def __init__(self, vault: Vault, drawer: Drawer, chain: RecordLog) -> None:
+    def __init__(self, vault: Vault, drawer: PoolStorage, chain: RecordLog) -> None:
         self._vault = vault
         self._storage = drawer
         moves = (record for record, _ in chain.standing() if record.kind == "pool-moved")

@@ -22,7 +22,7 @@ from cluster.messages.offline import Bundle, BundleAnswer, Drilled, Reserved, Si
 from cluster.node.node import Node
 from cluster.node.owner_commands import OwnerSays
 from cluster.node.vault import Vault
-from cluster.offline.pool import Drawer, Pools
+from cluster.offline.pool import Pools, PoolStorage
 from cluster.records.log import Record
 from cluster.records.offline import OfflineRunRecord
 from cluster.records.past import RecordLog
@@ -44,7 +44,7 @@ def refusing(what: str = "bundle") -> Iterator[None]:
 
 
 @dataclass(frozen=True, slots=True)
-class Brought:
+class VerifiedBundle:
     """A bundle whose signatures were verified. `reserved` is keyed by node identity key."""
 
     header: Header
@@ -53,7 +53,7 @@ class Brought:
     reserved: dict[bytes, Reserved]
 
     @classmethod
-    def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> Brought:
+    def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> VerifiedBundle:
         """Verify and parse a bundle, without using any secret. Raise UsageError if it is invalid or for another
         node.
         """
@@ -73,14 +73,14 @@ class Brought:
 
 
 @dataclass(frozen=True, slots=True)
-class Premises:
+class RunContext:
     """The node and its dependencies. `commit` returns once records are durable; `entropy` returns 32 random bytes."""
 
     node: Node
     vault: Vault
     judge: Judge
     chain: RecordLog
-    drawer: Drawer
+    drawer: PoolStorage
     commit: Callable[[Sequence[Record]], object]
     entropy: Callable[[], bytes]
 
@@ -88,7 +88,7 @@ class Premises:
 class OfflineRun:
     """Drives a node through one bundle and collects its outgoing messages."""
 
-    def __init__(self, premises: Premises, brought: Brought) -> None:
+    def __init__(self, premises: RunContext, brought: VerifiedBundle) -> None:
         self.premises, self.node, self.brought = premises, premises.node, brought
         self.now = Now(brought.bundle.made_at_ms, 0)
         self.maker = brought.header.sender

@@ -13,7 +13,7 @@ from cluster.messages.offline import SignedOffline
 from cluster.messages.statements import statement_of
 from cluster.node.owner_commands import NothingToAnswer
 from cluster.node.ticket import State, Ticket
-from cluster.offline.company import Company, read_companies
+from cluster.offline.company import Company, verify_quorums
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun
 from cluster.records.journal import SignedRecord
@@ -27,7 +27,7 @@ def sign(run: OfflineRun, owner: Owner) -> None:
     """Sign or refuse the bundle's request, which the node has already received, and set the run's verdict."""
     ticket, roster = _ticket(run), run.node.roster
     brought = run.brought
-    quorums = read_companies(
+    quorums = verify_quorums(
         brought.bundle, brought.reserved, ticket.subject, roster, _own_index(run, ticket)
     )
     approving = {roster.name_of(item.identity) for quorum in quorums for item in quorum.approvals}

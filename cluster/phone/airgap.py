@@ -19,8 +19,8 @@ from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
 from cluster.messages.codec import decode, encode
 from cluster.messages.offline import BundleAsk, BundleTold, Outcome
 from cluster.messages.types import SignedMessage
-from cluster.offline.envelope import Back, There, unwrap, wrap
-from cluster.offline.round_trip import Brought, refusing
+from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
+from cluster.offline.round_trip import VerifiedBundle, refusing
 from cluster.offline.told import names, trouble
 from cluster.phone.node import PhoneNode
 from cluster.phone.world import ROUND_TRIP, Journal, World
@@ -82,7 +82,7 @@ class Carrying:
         header, name_of = brought.header, self._roster.name_of
         return {
             "to": name_of(header.addressee),
-            "file": wrap(There(record.bundle)).hex(),
+            "file": wrap(BundleEnvelope(record.bundle)).hex(),
             "match_words": request_words(header.request_id),
             "good_until_ms": header.expires_at_ms,
             "approved": sorted(
@@ -99,7 +99,9 @@ class Carrying:
         key = request, form, version
         if key not in self._frames:
             with suppress(TooManyFrames):
-                self._frames = {key: series(wrap(There(self._stored(request).bundle)), form, version)}
+                self._frames = {
+                    key: series(wrap(BundleEnvelope(self._stored(request).bundle)), form, version)
+                }
         frames = self._frames.get(key)
         if frames is None:
             return {"count": 0}
@@ -134,7 +136,7 @@ class Carrying:
 
     def _answer(self, request: str, data: bytes) -> SignedMessage:
         content = unwrap(data)
-        if not isinstance(content, Back):
+        if not isinstance(content, AnswerEnvelope):
             raise UsageError(
                 "this is not an answer; scan the output of `assent offline sign`", code="not-an-answer"
             )
@@ -144,9 +146,11 @@ class Carrying:
             raise UsageError("this answer belongs to a different request", code="wrong-request")
         return content.answer
 
-    def _read(self, bundle: SignedMessage) -> Brought:
+    def _read(self, bundle: SignedMessage) -> VerifiedBundle:
         with refusing():
-            return Brought.read(bundle, self._roster, read_bundle(bundle, self._roster, None)[0].addressee)
+            return VerifiedBundle.read(
+                bundle, self._roster, read_bundle(bundle, self._roster, None)[0].addressee
+            )
 
     def _stored(self, request: str) -> RoundTripRecord:
         raw = self._journal.things.get(ROUND_TRIP + request)

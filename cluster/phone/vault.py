@@ -15,7 +15,7 @@ from cluster.messages.kinds import Decision
 from cluster.node.vault import Vault
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import Charter
-from cluster.wallets.scheme import KeygenTrouble, Known
+from cluster.wallets.scheme import KeygenError, Known
 from cluster.wallets.wallet import Wallet, read_wallet
 from policy.judging import tags
 
@@ -23,8 +23,8 @@ __all__ = ["AskingJudge", "LentVault", "locked"]
 
 
 def locked(index: int) -> Secrets:
-    """Raise KeygenTrouble. This replaces the function that derives secrets while the vault is locked."""
-    raise KeygenTrouble("keygen-locked")
+    """Raise KeygenError. This replaces the function that derives secrets while the vault is locked."""
+    raise KeygenError("keygen-locked")
 
 
 @dataclass

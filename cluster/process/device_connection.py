@@ -231,7 +231,7 @@ class PersonConnection(_Connection):
         yield
         for identity, endpoint in self._endpoints.items():
             if identity != first and self._reached(endpoint):
-                self.send(self.person.speak_to(identity, now(), os.urandom(32)))
+                self.send(self.person.use_coordinator(identity, now(), os.urandom(32)))
                 yield
 
     def replaced_by(self, spend: Spend) -> tuple[Earlier, ...]:

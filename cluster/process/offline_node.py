@@ -13,7 +13,7 @@ from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
 from cluster.node.vault import Vault
 from cluster.offline.judge import OfflineJudge
-from cluster.offline.round_trip import Premises
+from cluster.offline.round_trip import RunContext
 from cluster.process.committing import Committing, anchoring
 from cluster.process.party import Party
 from cluster.process.serving import check_backend
@@ -41,7 +41,7 @@ class _Files:
 
 
 @contextmanager
-def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[Premises]:
+def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[RunContext]:
     """Yield the air-gapped node and its storage, loaded from the record log. `rescuers` may submit only a rescue."""
     if party.config.chain:
         raise ConfigError(
@@ -55,6 +55,6 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
         judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
         memory = Committing(party.store, lambda kinds: None, anchored=anchoring(anchor, node))
-        yield Premises(
+        yield RunContext(
             node, vault, judge, archive, _Files(party.datadir.path), memory.append, partial(os.urandom, 32)
         )

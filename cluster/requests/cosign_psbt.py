@@ -38,7 +38,7 @@ def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
     leaf = subject.route.leaf_for(quorum)
     psbt = prepared(subject.psbt, wallet, subject.spend, subject.route, quorum)
     keys = participant_keys(wallet.charter)
-    if not subject.route.group.gives_nonces:
+    if not subject.route.group.uses_nonces:
         tasks = subject.tasks(quorum)
         rows = [
             [_signature_for_key(keys, parts, task, i, key) for key in _leaf_keys(task)]
@@ -58,7 +58,7 @@ def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tu
     wallet, quorum = subject.wallet, frozenset(part.participant for part in parts)
     keys = participant_keys(wallet.charter)
     outside = sorted(subject.route.outsiders)
-    if not subject.route.group.gives_nonces:
+    if not subject.route.group.uses_nonces:
         return script_parts(subject.route, wallet, subject.spend, subject.tasks(quorum), psbt)
     leaf = subject.route.leaf_for(quorum)
     given = read_contributions(psbt, wallet.public, subject.spend, _aggregate(wallet, quorum), leaf)
@@ -108,7 +108,7 @@ def joined_in(
         leaf = route.leaf_for(quorum)
         tasks = signing_tasks(unsigned, spend, wallet.public, leaf)
         complete = read_signatures(psbt, tasks)
-        if complete is None and route.group.gives_nonces:
+        if complete is None and route.group.uses_nonces:
             given = read_contributions(psbt, wallet.public, spend, _aggregate(wallet, quorum), leaf)
             signed = {part.public_key: part for part in given if part.psigs}
             if len(signed) == len(quorum):

@@ -49,7 +49,7 @@ class Offers:
         """Return the quorums that can sign now, preferred first, or None if any `route.least` or more nodes can."""
         if route.quorums is None:
             return None
-        if route.group.gives_nonces:
+        if route.group.uses_nonces:
             return tuple(q for q in route.quorums if q <= route.nodes or q in self.signers)
         fewest = min(len(quorum - route.nodes) for quorum in route.quorums)
         return tuple(
@@ -61,7 +61,7 @@ class Offers:
 
     def of(self, quorum: frozenset[int], route: Route) -> tuple[Signer, ...]:
         """Return the external signers of a quorum."""
-        if route.group.gives_nonces:
+        if route.group.uses_nonces:
             return self.signers.get(quorum, ())
         return tuple(Signer(participant, ()) for participant in sorted(quorum - route.nodes))
 
@@ -79,7 +79,7 @@ def read_offers(
     if not outsiders:
         return Offers()
     keys = {participant: key.public_key for participant, key in enumerate(participant_keys(wallet.charter))}
-    if not route.group.gives_nonces:
+    if not route.group.uses_nonces:
         return Offers(signatures=_signatures(psbt, spend, wallet, route, tasks))
     committed = {}
     quorums = [quorum for quorum in route.quorums or () if quorum - route.nodes]
@@ -89,7 +89,7 @@ def read_offers(
         outside = sorted(quorum - route.nodes)
         by_key = {part.public_key: part for part in contributions}
         given = [by_key[keys[p]].pubnonces if keys[p] in by_key else () for p in outside]
-        if all(given) and all(map(route.group.takes_nonces, given)):
+        if all(given) and all(map(route.group.nonces_valid, given)):
             committed[quorum] = tuple(Signer(p, nonces) for p, nonces in zip(outside, given, strict=True))
     return Offers(committed)
 

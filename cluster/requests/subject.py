@@ -84,7 +84,7 @@ class Subject:
     @property
     def nonce_count(self) -> int:
         """The number of public nonces that each signer provides."""
-        return self.count if self.route.group.gives_nonces else 0
+        return self.count if self.route.group.uses_nonces else 0
 
     @property
     def fixed_tasks(self) -> tuple[SigningTask, ...] | None:

@@ -87,7 +87,7 @@ class Held:
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class HistoryEntry:
     """A history entry. `change_sats` is the net effect on the balance; `fee_sats` is None unless all inputs are
     ours.
     """
@@ -212,7 +212,7 @@ class WalletDb:
             with self.writing() as db:
                 self._repair_scripts(db)
 
-    def next_place(self, branch: int) -> int:
+    def next_index(self, branch: int) -> int:
         """Return the index after the last address on the branch that ever received funds."""
         return self._scalar("SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ?", branch)
 
@@ -233,7 +233,7 @@ class WalletDb:
         row = self._db.execute("SELECT hash FROM block WHERE height = ?", (height,)).fetchone()
         return b"" if row is None else bytes(row[0])
 
-    def forget_above(self, height: int) -> None:
+    def rewind_to(self, height: int) -> None:
         """Undo the blocks above `height`: their transactions become unconfirmed, and their coinbases are deleted."""
         with self.writing() as db:
             gone = db.execute("SELECT txid FROM tx WHERE height > ? AND minted", (height,)).fetchall()
@@ -241,7 +241,7 @@ class WalletDb:
             db.execute("UPDATE tx SET height = NULL WHERE height > ?", (height,))
             db.execute("DELETE FROM block WHERE height > ?", (height,))
 
-    def have_read(self, hashes: Sequence[tuple[int, bytes]]) -> None:
+    def mark_scanned(self, hashes: Sequence[tuple[int, bytes]]) -> None:
         """Record these (height, hash) pairs, marking all blocks up to the last as scanned."""
         with self.writing() as db:
             db.executemany("INSERT OR REPLACE INTO block VALUES (?, ?)", hashes[-_MAX_REORG_DEPTH:])
@@ -336,7 +336,7 @@ class WalletDb:
         )
         return ready, held - ready
 
-    def history(self) -> list[Moved]:
+    def history(self) -> list[HistoryEntry]:
         """Return all transactions that were not replaced, oldest first and unconfirmed last."""
         rows = self._db.execute(
             "SELECT t.txid, coalesce(t.height, 0), t.at_s,"
@@ -346,7 +346,7 @@ class WalletDb:
             " FROM tx t WHERE t.txid NOT IN dead ORDER BY t.height IS NULL, t.height, t.at_s, t.txid"
         )
         return [
-            Moved(txid, received - spent, fee, height, at_s)
+            HistoryEntry(txid, received - spent, fee, height, at_s)
             for txid, height, at_s, received, spent, fee in rows
         ]
 
@@ -377,7 +377,7 @@ class WalletDb:
         )
         return [txid for (txid,) in self.rows(query, height)]
 
-    def hanging_on(self, txid: bytes) -> set[bytes]:
+    def with_descendants(self, txid: bytes) -> set[bytes]:
         """Return `txid` and the txids of all its descendants."""
         query = (
             "WITH RECURSIVE after (txid) AS (SELECT ? UNION SELECT s.by FROM spend s JOIN after a ON s.txid = a.txid)"

@@ -14,7 +14,7 @@ from cluster.walletdb.database import WalletDb
 from cluster.walletdb.states import OnChain
 
 
-class Coming:
+class MempoolWatcher:
     """Listens for a wallet's unconfirmed payments, reconnecting after a failure. `trouble` holds the last error."""
 
     def __init__(self, book: WalletDb, places: Sequence[ChainPlace], socks: str) -> None:

@@ -52,7 +52,7 @@ def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "")
     return str(PaymentKey.to_pay(paid, everything=everything, leaf=leaf))
 
 
-def meant_by(invoice: Invoice) -> str:
+def invoice_key(invoice: Invoice) -> str:
     """Return the payment key of an invoice payment, as stored text."""
     return str(PaymentKey.to_pay_invoice(invoice))
 
@@ -194,7 +194,7 @@ class Payments:
             spent = self._coins(attempt)
             conflicts = self._database.spenders(spent)
             if not any(conflicts.values()):
-                descendants = set[bytes]().union(*map(self._database.hanging_on, conflicts))
+                descendants = set[bytes]().union(*map(self._database.with_descendants, conflicts))
                 conflict_sets.append({coin for coin in held if coin in spent or coin.txid in descendants})
         return conflict_sets
 
@@ -207,14 +207,14 @@ class Payments:
         """Return True if the payment was marked with `note_offline`."""
         return bool(self._database.rows("SELECT 1 FROM offline WHERE number = ?", payment.number))
 
-    def note_typed(self, payment: PendingPayment, device: str, sats: int) -> None:
+    def note_remote(self, payment: PendingPayment, device: str, sats: int) -> None:
         """Record that the payment was entered on another device."""
         with self._database.writing() as db:
             db.execute(
                 "REPLACE INTO typed VALUES (?, ?, ?, ?)", (payment.number, device, sats, int(time.time()))
             )
 
-    def note_followed(self, payment: PendingPayment) -> None:
+    def note_resumed(self, payment: PendingPayment) -> None:
         """Record that a local command resumed the payment, so that rerunning the command finds the same payment."""
         with self._database.writing() as db:
             db.execute("REPLACE INTO followed VALUES (?)", (payment.number,))

@@ -34,7 +34,7 @@ _SLACK = 144
 
 
 @dataclass(frozen=True, slots=True)
-class Offered:
+class StoredSwap:
     """A stored swap. `sats` is the amount to lock, and `refund` is the refund PSBT once a refund was requested.
 
     If only the terms were restored after a data loss, `provider` is empty and `offered_at` (a height) is 0.
@@ -63,7 +63,7 @@ class Swaps:
 
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
-    ) -> Offered:
+    ) -> StoredSwap:
         """Store a swap unless it is already stored, and return it. Raise NotProven if the terms give no valid
         lockup.
         """
@@ -85,7 +85,7 @@ class Swaps:
                 )
         return self.at(script)[0]
 
-    def take(self, encoded_terms: Iterable[bytes]) -> list[Offered]:
+    def take(self, encoded_terms: Iterable[bytes]) -> list[StoredSwap]:
         """Import swap terms from a node or backup, skipping those that are not for this wallet. Return the new
         swaps.
         """
@@ -111,19 +111,19 @@ class Swaps:
         """True if no swap is stored."""
         return not self._database.rows("SELECT 1 FROM swap LIMIT 1")
 
-    def all(self) -> list[Offered]:
+    def all(self) -> list[StoredSwap]:
         """Return all swaps, oldest first."""
         return self._select("SELECT * FROM swap ORDER BY rowid")
 
-    def at(self, script: bytes) -> list[Offered]:
+    def at(self, script: bytes) -> list[StoredSwap]:
         """Return the swap with this lockup script, as a list of at most one."""
         return self._select("SELECT * FROM swap WHERE script = ?", script)
 
-    def of(self, invoice: Invoice) -> list[Offered]:
+    def of(self, invoice: Invoice) -> list[StoredSwap]:
         """Return the swaps with this invoice's payment hash, newest first."""
         return self._select("SELECT * FROM swap WHERE hash = ? ORDER BY rowid DESC", invoice.payment_hash)
 
-    def named(self, prefix: str) -> Offered:
+    def named(self, prefix: str) -> StoredSwap:
         """Return the swap whose id starts with `prefix`. Raise UsageError unless exactly one matches."""
         start = f"5120{ascii(prefix)[1:-1].upper()}"
         matches = self._select("SELECT * FROM swap WHERE substr(hex(script), 1, ?) = ?", len(start), start)
@@ -142,15 +142,17 @@ class Swaps:
         )
         return str(rows[0][0]) if rows else ""
 
-    def _select(self, query: str, *values: object) -> list[Offered]:
-        return [Offered(row[0], read_swap(row[2]), *row[3:8]) for row in self._database.rows(query, *values)]
+    def _select(self, query: str, *values: object) -> list[StoredSwap]:
+        return [
+            StoredSwap(row[0], read_swap(row[2]), *row[3:8]) for row in self._database.rows(query, *values)
+        ]
 
-    def report(self, offered: Offered) -> Report:
+    def report(self, offered: StoredSwap) -> Report:
         """Return the provider's id for a swap and its last answer; all empty if no id is stored."""
         query = "SELECT id, status, reason, error, asked_s FROM swap_report WHERE script = ?"
         return next((Report(*row) for row in self._database.rows(query, offered.script)), Report())
 
-    def keep_report(self, offered: Offered, report: Report) -> None:
+    def store_report(self, offered: StoredSwap, report: Report) -> None:
         """Store the provider's last answer. It is only shown: `state` never reads it."""
         with self._database.writing() as db:
             db.execute(
@@ -160,7 +162,7 @@ class Swaps:
 
     # Tracking swaps on the chain.
 
-    def follow(self, offered: Offered, source: Source, tip: int) -> Offered:
+    def follow(self, offered: StoredSwap, source: Source, tip: int) -> StoredSwap:
         """Scan new blocks for a swap, or rescan after a reorg, and return the updated swap. May raise ChainFault."""
         [(read, block)] = self._database.rows("SELECT read, block FROM swap WHERE script = ?", offered.script)
         first, newest = read + 1, source.hash_at(tip)
@@ -193,7 +195,7 @@ class Swaps:
                 db.execute("UPDATE swap SET sats = ? WHERE script = ?", (max(amounts), offered.script))
         return self.at(offered.script)[0]
 
-    def _read_claims_again(self, offered: Offered, source: Source, heights: range) -> None:
+    def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
         """Fetch claims again that were served without their preimage, in case the backend is now an honest one."""
         query = "SELECT height FROM swap_tx WHERE script = ? AND txid = ?"
         for txid in self.claims_without_receipt(offered):
@@ -206,7 +208,7 @@ class Swaps:
                                 if seen.txid == txid:
                                     self.receive_claim(offered, seen)
 
-    def receive_claim(self, offered: Offered, seen: Seen) -> bool:
+    def receive_claim(self, offered: StoredSwap, seen: Seen) -> bool:
         """Store the swap's preimage if this transaction reveals it, and return True if it does."""
         preimage = seen.raw and preimage_in(seen.raw, offered.swap)
         if preimage:
@@ -214,21 +216,21 @@ class Swaps:
                 db.execute("UPDATE swap SET preimage = ? WHERE script = ?", (preimage, offered.script))
         return bool(preimage)
 
-    def keep_refund(self, offered: Offered, psbt: bytes) -> None:
+    def store_refund(self, offered: StoredSwap, psbt: bytes) -> None:
         """Store the refund PSBT, so that repeating the command requests the same transaction."""
         with self._database.writing() as db:
             db.execute("UPDATE swap SET refund = ? WHERE script = ?", (psbt, offered.script))
 
-    def spent(self, offered: Offered) -> set[OutPoint]:
+    def spent(self, offered: StoredSwap) -> set[OutPoint]:
         """Return the outpoints that the swap's confirmed transactions spend."""
         return {point for seen in self._transactions(offered) for point in seen.spends}
 
-    def locked(self, offered: Offered) -> dict[OutPoint, int]:
+    def locked(self, offered: StoredSwap) -> dict[OutPoint, int]:
         """Return the swap's confirmed, unspent lockup outputs with their amounts."""
         spent = self.spent(offered)
         return {point: sats for point, sats in self.coins(offered).items() if point not in spent}
 
-    def state(self, offered: Offered) -> SwapState:
+    def state(self, offered: StoredSwap) -> SwapState:
         """Return the swap's state. A claimed swap stays LOCKED until its preimage is known."""
         if offered.preimage:
             return SwapState.PAID
@@ -236,7 +238,7 @@ class Swaps:
             return SwapState.LOCKED
         return SwapState.REFUNDED if self.coins(offered) else SwapState.OFFERED
 
-    def claims_without_receipt(self, offered: Offered) -> list[bytes]:
+    def claims_without_receipt(self, offered: StoredSwap) -> list[bytes]:
         """Return the txids of spends that are not refunds, while no preimage is known.
 
         Only the preimage allows such a spend, so the backend removed or altered its witness, which no txid covers.
@@ -245,16 +247,16 @@ class Swaps:
             return []
         return [seen.txid for seen in self._spends(offered) if not self._is_refund(offered, seen)]
 
-    def has_reorged_refund(self, offered: Offered) -> bool:
+    def has_reorged_refund(self, offered: StoredSwap) -> bool:
         """Return True if a stored refund is no longer confirmed, so that the provider could still claim the coins."""
         refunds = (seen for seen in self._spends(offered) if self._is_refund(offered, seen))
         return any(self._database.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
 
-    def _spends(self, offered: Offered) -> list[Seen]:
+    def _spends(self, offered: StoredSwap) -> list[Seen]:
         coins = self.coins(offered).keys()
         return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
-    def _is_refund(self, offered: Offered, seen: Seen) -> bool:
+    def _is_refund(self, offered: StoredSwap, seen: Seen) -> bool:
         """Identify a refund by its outputs, which the txid covers. A claim that pays us a token amount is not one."""
         if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False
@@ -263,17 +265,17 @@ class Swaps:
         if 2 * sum(sats for _, sats in seen.pays) > taken_sats:
             return True
         # Our own refund may have paid most of a small swap as its fee.
-        next_change = self._database.next_place(CHANGE)
+        next_change = self._database.next_index(CHANGE)
         return (
             bool(offered.refund)
             and read_spend(offered.refund, self._database.wallet, next_change=next_change).txid == seen.txid
         )
 
-    def read_to(self, offered: Offered) -> int:
+    def read_to(self, offered: StoredSwap) -> int:
         """Return the height up to which the swap was scanned."""
         return int(self._database.rows("SELECT read FROM swap WHERE script = ?", offered.script)[0][0])
 
-    def coins(self, offered: Offered) -> dict[OutPoint, int]:
+    def coins(self, offered: StoredSwap) -> dict[OutPoint, int]:
         """Return all the swap's confirmed lockup outputs, spent or not, with their amounts."""
         pruned = self._database.rows(
             "SELECT txid, vout, sats FROM swap_coin WHERE script = ?", offered.script
@@ -284,12 +286,12 @@ class Swaps:
             for point, sats in locked_by(seen, offered).items()
         }
 
-    def _transactions(self, offered: Offered) -> list[Seen]:
+    def _transactions(self, offered: StoredSwap) -> list[Seen]:
         query = "SELECT raw FROM swap_tx WHERE script = ? AND raw <> x''"
         return [Seen.read(raw) for (raw,) in self._database.rows(query, offered.script)]
 
 
-def _store(db: sqlite3.Connection, offered: Offered, seen: Seen, height: int) -> None:
+def _store(db: sqlite3.Connection, offered: StoredSwap, seen: Seen, height: int) -> None:
     if seen.raw:
         db.execute("REPLACE INTO swap_tx VALUES (?, ?, ?, ?)", (offered.script, seen.txid, seen.raw, height))
         return
@@ -300,7 +302,7 @@ def _store(db: sqlite3.Connection, offered: Offered, seen: Seen, height: int) ->
         )
 
 
-def locked_by(seen: Seen, offered: Offered) -> dict[OutPoint, int]:
+def locked_by(seen: Seen, offered: StoredSwap) -> dict[OutPoint, int]:
     """Return the outputs of a transaction that pay the swap's lockup script, with their amounts."""
     return {
         OutPoint(seen.txid, vout): sats

@@ -25,21 +25,21 @@ def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int
     )
     tip = source.follow()
     if any(end > database.watched(branch) for branch, end in enumerate(used)):
-        database.forget_above(-1)  # rescan, because addresses are in use that earlier scans did not watch
+        database.rewind_to(-1)  # rescan, because addresses are in use that earlier scans did not watch
     height = read = min(database.height, tip.height)
     while height >= source.first and database.hash_at(height) != source.hash_at(height):
         height -= 1
     if height < source.first:
         height = source.height_at(since_s - _SLACK_S) - 1
     if height < max(known, read):
-        database.forget_above(height)
+        database.rewind_to(height)
     first = height + 1
     for start in range(first, tip.height + 1, _BATCH_BLOCKS):
         last = min(start + _BATCH_BLOCKS - 1, tip.height)
         # Read the hashes first, because another command may see a reorg during the scan.
         hashes = [(at, source.hash_at(at)) for at in range(start, last + 1)]
         _scan(database, source, used, start, last)
-        database.have_read(hashes)
+        database.mark_scanned(hashes)
         progress(last, tip.height)
     _scan_missed(database, source, used, since_s, tip.height)
     return tip
@@ -69,7 +69,7 @@ def _scan(database: WalletDb, source: Source, used: Sequence[int], first: int, l
     asked: set[bytes] = set()
     while True:
         gap = database.wallet.gap_limit
-        database.watch([max(end, database.next_place(branch)) + gap for branch, end in enumerate(used)])
+        database.watch([max(end, database.next_index(branch)) + gap for branch, end in enumerate(used)])
         new = [script for script in database.scripts() if script not in asked]
         if not new:
             return

@@ -24,7 +24,7 @@ from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import Roster, RosterError, check_roster
 from cluster.wallets.backup_swaps import swap_lines
 from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 from curve import tagged_hash
 
@@ -111,7 +111,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """Rebuild and validate the wallet from the recovery data. Raise BackupError on failure."""
         try:
             return read_wallet(self.read_charter(), self.recovery_data, known_keys(self.read_others()))
-        except KeygenTrouble as trouble:
+        except KeygenError as trouble:
             raise BackupError(f"the recovery data does not match the charter ({trouble.code})") from None
         except ValueError as error:
             raise BackupError(f"the recovery data is invalid ({error})") from None
@@ -124,7 +124,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
                 charter = self._charter(other.charter)
                 wallet = read_wallet(charter, other.recovery_data, known_keys(wallets))
                 wallets[wallet.wallet_id] = wallet
-        except (KeygenTrouble, ValueError):
+        except (KeygenError, ValueError):
             raise BackupError("a wallet that the backup's recovery leaves refer to is invalid") from None
         return wallets
 

@@ -7,8 +7,8 @@ from functools import lru_cache
 
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import FROST_SCHEME, Charter
-from cluster.wallets.frost_offline import NonceAhead, sign_last
-from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Part, Signer
+from cluster.wallets.frost_offline import PregeneratedNonce, sign_last
+from cluster.wallets.scheme import Blame, KeygenError, Known, Part, Signer
 from curve import Point, SecretScalar, tagged_hash
 from frost import (
     CoordinatorSession,
@@ -112,9 +112,9 @@ class FrostShare:
             raise ValueError("FROST needs all signing tasks before it generates nonces")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
 
-    def ahead(self, seed: bytes) -> NonceAhead:
+    def ahead(self, seed: bytes) -> PregeneratedNonce:
         """Derive a nonce from `seed` before the message is known. It is bound only to this share."""
-        return NonceAhead(self._share, self._ids, seed)
+        return PregeneratedNonce(self._share, self._ids, seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
@@ -127,7 +127,7 @@ class FrostShare:
         return FrostShare(self._share, ids)
 
 
-class FrostDealing:
+class FrostKeygenParticipant:
     """A participant's state between the steps of ChillDKG."""
 
     def __init__(self, charter: Charter, host_key: SecretScalar, entropy: bytes) -> None:
@@ -143,7 +143,7 @@ class FrostDealing:
             self._state2, answer = participant_step2(self._host_key, self._state1, message, entropy)
         except UnknownFaultyParticipantOrCoordinatorError as error:
             self._error = error if error.inv_data is not None else None
-            raise KeygenTrouble("keygen-investigate", investigate=self._error is not None) from None
+            raise KeygenError("keygen-investigate", investigate=self._error is not None) from None
         except (ProtocolError, ValueError) as error:
             raise _keygen_error("keygen-message", error) from None
         return answer
@@ -151,7 +151,7 @@ class FrostDealing:
     def finish(self, message: bytes) -> bytes:
         """Run ChillDKG `participant_finalize` and return the recovery data, from which the share is derived later."""
         if self._state2 is None:
-            raise KeygenTrouble("keygen-lost")
+            raise KeygenError("keygen-lost")
         try:
             output, recovery_data = participant_finalize(self._state2, message)
         except (ProtocolError, ValueError) as error:
@@ -159,10 +159,10 @@ class FrostDealing:
         output.secshare.wipe()
         return bytes(recovery_data)
 
-    def investigate(self, message: bytes) -> KeygenTrouble:
+    def investigate(self, message: bytes) -> KeygenError:
         """Run ChillDKG `participant_investigate` and return the error that identifies the faulty party."""
         if self._error is None:
-            return KeygenTrouble("keygen-nothing-to-investigate")
+            return KeygenError("keygen-nothing-to-investigate")
         try:
             participant_investigate(self._error, message)
         except (ProtocolError, ValueError) as error:
@@ -177,7 +177,7 @@ class FrostDealing:
         self._state2, self._error = None, None
 
 
-class FrostGathering:
+class FrostKeygenCoordinator:
     """The coordinator's side of a ChillDKG session. Its state is public and can be rebuilt from the messages."""
 
     def __init__(self, charter: Charter, messages: Sequence[bytes]) -> None:
@@ -224,7 +224,7 @@ def _read_once(pubnonce: bytes, signer_id: int) -> tuple[Point, Point]:
 class FrostGroup:
     """The public side of FROST signing with one threshold key. `ids` maps participant indexes to FROST ids."""
 
-    gives_nonces = True
+    uses_nonces = True
 
     def __init__(self, key: ThresholdKey, ids: Mapping[int, int]) -> None:
         self._key = key
@@ -235,7 +235,7 @@ class FrostGroup:
         del participants
         return self._key.thresh_pk
 
-    def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
+    def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
         """Return True if every public nonce is two valid points. Their sum is not checked."""
         try:
             for pubnonce in pubnonces:
@@ -339,25 +339,27 @@ class Frost:
     name = NAME
     spec = SPEC
 
-    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> FrostGathering:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
+    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> FrostKeygenCoordinator:
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
         del known
-        return FrostGathering(charter, messages)
+        return FrostKeygenCoordinator(charter, messages)
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> FrostKey:
-        """Validate recovery data against the charter and return the public key, or raise KeygenTrouble."""
+        """Validate recovery data against the charter and return the public key, or raise KeygenError."""
         return FrostKey(charter, recovery_data)
 
-    def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> FrostDealing:
-        """Start a participant's side of key generation, or raise KeygenTrouble. `entropy` is 32 fresh random bytes."""
+    def deal(
+        self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known
+    ) -> FrostKeygenParticipant:
+        """Start a participant's side of key generation, or raise KeygenError. `entropy` is 32 fresh random bytes."""
         del known
         try:
-            return FrostDealing(charter, secrets.host_key, entropy)
+            return FrostKeygenParticipant(charter, secrets.host_key, entropy)
         except (ProtocolError, ValueError) as error:
             raise _keygen_error("keygen-start", error) from None
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> FrostShare:
-        """Derive this participant's share from its host key and the recovery data, or raise KeygenTrouble."""
+        """Derive this participant's share from its host key and the recovery data, or raise KeygenError."""
         key, host_key = FrostKey(charter, recovery_data), secrets.host_key
         try:
             output, params = participant_recover(host_key, recovery_data)
@@ -379,8 +381,8 @@ def _params(charter: Charter) -> SessionParams:
     return SessionParams([member.host_pubkey for member in charter.members], charter.t)
 
 
-def _keygen_error(code: str, error: ProtocolError | ValueError) -> KeygenTrouble:
-    """Convert an error to KeygenTrouble. The code ends in `-or-coordinator` if the coordinator may be at fault."""
+def _keygen_error(code: str, error: ProtocolError | ValueError) -> KeygenError:
+    """Convert an error to KeygenError. The code ends in `-or-coordinator` if the coordinator may be at fault."""
     if not isinstance(error, ProtocolError):
-        return KeygenTrouble(code)
-    return KeygenTrouble(f"{code}-or-coordinator" if error.unsure else code, error.culprits)
+        return KeygenError(code)
+    return KeygenError(f"{code}-or-coordinator" if error.unsure else code, error.culprits)

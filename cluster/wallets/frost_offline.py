@@ -40,7 +40,7 @@ def sign_last(
     return tuple(pubnonce for pubnonce, _ in signed), tuple(psig for _, psig in signed)
 
 
-class NonceAhead:
+class PregeneratedNonce:
     """A pregenerated nonce, bound to the share but not to a message."""
 
     def __init__(self, share: KeyShare, ids: Mapping[int, int], seed: bytes) -> None:

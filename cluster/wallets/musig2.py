@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import MUSIG2_SCHEME, Charter
 from cluster.wallets.outputs import aggregate_key, participant_keys, public_wallet, quorums
-from cluster.wallets.scheme import Blame, KeygenTrouble, Known, Part, Signer, at_once, bound_to
+from cluster.wallets.scheme import Blame, KeygenError, Known, Part, Signer, at_once, session_binding
 from curve import Point, SecretScalar, tagged_hash
 from musig2 import (
     AggregateKey,
@@ -136,13 +136,15 @@ class Musig2Share:
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
         """Generate fresh nonces and sign with them in one call, because libsecp256k1 has no DeterministicSign."""
-        return at_once(self.nonces(len(tasks), None, bound_to(others, tasks), entropy), me, others, tasks)
+        return at_once(
+            self.nonces(len(tasks), None, session_binding(others, tasks), entropy), me, others, tasks
+        )
 
 
 class Musig2Group:
     """The public side of MuSig2 signing. Each signer set that the wallet allows has its own aggregate key."""
 
-    gives_nonces = True
+    uses_nonces = True
 
     def __init__(self, pubkeys: Mapping[int, bytes]) -> None:
         self._keys = Musig2Keys(pubkeys)
@@ -151,7 +153,7 @@ class Musig2Group:
         """Return the aggregate public key of exactly these participants."""
         return self._keys.of([Signer(participant, ()) for participant in participants])[0].point
 
-    def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
+    def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
         """Return True if every public nonce is two valid points."""
         try:
             for pubnonce in pubnonces:
@@ -211,7 +213,7 @@ class Musig2Group:
                 raise Blame((participant,)) from None
 
 
-class Musig2Dealing:
+class Musig2KeygenParticipant:
     """A member's side of key generation: it sends the hash of its descriptor and checks that all others match."""
 
     def __init__(self, descriptor: str, n: int) -> None:
@@ -235,21 +237,21 @@ class Musig2Dealing:
         # Otherwise a malicious coordinator could cause thousands of culprits, too many to report in one
         # message.
         if len(message) != 32 * self._n:
-            raise KeygenTrouble("keygen-descriptor-or-coordinator")
+            raise KeygenError("keygen-descriptor-or-coordinator")
         others = tuple(i for i in range(self._n) if message[32 * i : 32 * i + 32] != self.message1)
         if others:
-            raise KeygenTrouble("keygen-descriptor-or-coordinator", others)
+            raise KeygenError("keygen-descriptor-or-coordinator", others)
 
-    def investigate(self, message: bytes) -> KeygenTrouble:
+    def investigate(self, message: bytes) -> KeygenError:
         """Report that there is nothing to investigate: a mismatch already identifies the members who differ."""
         del message
-        return KeygenTrouble("keygen-nothing-to-investigate")
+        return KeygenError("keygen-nothing-to-investigate")
 
     def wipe(self) -> None:
         """Do nothing, as this object holds no secrets."""
 
 
-class Musig2Gathering:
+class Musig2KeygenCoordinator:
     """The coordinator's side of key generation: it compares each member's descriptor hash with its own."""
 
     def __init__(self, descriptor: str, messages: Sequence[bytes]) -> None:
@@ -260,7 +262,7 @@ class Musig2Gathering:
         wanted = _descriptor_hash(self._descriptor)
         others = tuple(i for i, message in enumerate(messages) if message != wanted)
         if others:
-            raise KeygenTrouble("keygen-descriptor", others)
+            raise KeygenError("keygen-descriptor", others)
         return b"".join(messages)
 
     def message(self, participant: int) -> bytes:
@@ -294,9 +296,9 @@ class Musig2Key:
         return Musig2Group({participant: keys[own].public_key for participant, own in ids.items()})
 
     def check(self, public: PublicWallet) -> None:
-        """Raise KeygenTrouble unless the recovery data equals the wallet's descriptor byte for byte."""
+        """Raise KeygenError unless the recovery data equals the wallet's descriptor byte for byte."""
         if self._recovery_data != public.descriptor().encode():
-            raise KeygenTrouble("recovery-data")
+            raise KeygenError("recovery-data")
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is empty. The recovery data holds no encrypted secret, so MuSig2 adds no ack of
@@ -312,26 +314,28 @@ class Musig2:
     name = NAME
     spec = SPEC
 
-    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Musig2Gathering:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
-        return Musig2Gathering(_descriptor(charter, known), messages)
+    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Musig2KeygenCoordinator:
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
+        return Musig2KeygenCoordinator(_descriptor(charter, known), messages)
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Musig2Key:
-        """Return the public key, or raise KeygenTrouble. The recovery data is validated later, by `Musig2Key.check`."""
+        """Return the public key, or raise KeygenError. The recovery data is validated later, by `Musig2Key.check`."""
         return Musig2Key(charter, recovery_data)
 
-    def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> Musig2Dealing:
-        """Start a member's side of key generation, or raise KeygenTrouble."""
+    def deal(
+        self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known
+    ) -> Musig2KeygenParticipant:
+        """Start a member's side of key generation, or raise KeygenError."""
         del secrets, entropy
-        return Musig2Dealing(_descriptor(charter, known), charter.n)
+        return Musig2KeygenParticipant(_descriptor(charter, known), charter.n)
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> Musig2Share:
-        """Return this member's signing key as its share. Raise KeygenTrouble if the key is not in the charter."""
+        """Return this member's signing key as its share. Raise KeygenError if the key is not in the charter."""
         del recovery_data
         keys = participant_keys(charter)
         share = Musig2Share(secrets.signing_key, {i: keys[i].public_key for i in charter.cosigners})
         if secrets.signing_key.point().to_bytes() not in {m.signing_pubkey for m in charter.members}:
-            raise KeygenTrouble("recovery-data")
+            raise KeygenError("recovery-data")
         return share
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
@@ -355,7 +359,7 @@ def _descriptor(charter: Charter, known: Known) -> str:
     try:
         return public_wallet(charter, main_key(charter), others).descriptor()
     except ValueError:
-        raise KeygenTrouble("keygen-start") from None
+        raise KeygenError("keygen-start") from None
 
 
 def _descriptor_hash(descriptor: bytes) -> bytes:

@@ -1,8 +1,8 @@
 """The interface of a signature scheme, implemented by FROST, MuSig2 and the single keys of script leaves.
 
 `Scheme` is the public side, which coordinators and clients use too. The secret side exists only in the vault:
-`Dealing` during key generation and `Share` afterwards. `cluster.wallets.routes` decides who may sign together,
-and by which leaf.
+`KeygenParticipant` during key generation and `Share` afterwards. `cluster.wallets.routes` decides who may sign
+together, and by which leaf.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Blame(Exception):
         self.culprits = culprits
 
 
-class KeygenTrouble(Exception):
+class KeygenError(Exception):
     """A key generation step failed.
 
     `culprits` holds the blamed participants. `investigate` is True if an investigation can identify the faulty
@@ -99,7 +99,7 @@ def at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[S
     return nonces.pubnonces, nonces.sign((*others, Signer(me, nonces.pubnonces)), tasks)
 
 
-def bound_to(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
+def session_binding(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
     """Hash the last signer's session inputs, so that different sessions get different nonces even if entropy
     repeats.
     """
@@ -108,7 +108,7 @@ def bound_to(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
     return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
 
 
-class Dealing(Protocol):
+class KeygenParticipant(Protocol):
     """A participant's secret state during key generation. Each step can run only once."""
 
     @property
@@ -116,12 +116,12 @@ class Dealing(Protocol):
         """The participant's first message to the coordinator."""
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """Return the reply to the coordinator's first message, or raise KeygenTrouble."""
+        """Return the reply to the coordinator's first message, or raise KeygenError."""
 
     def finish(self, message: bytes) -> bytes:
-        """Process the coordinator's second message and return the recovery data, or raise KeygenTrouble."""
+        """Process the coordinator's second message and return the recovery data, or raise KeygenError."""
 
-    def investigate(self, message: bytes) -> KeygenTrouble:
+    def investigate(self, message: bytes) -> KeygenError:
         """Use the coordinator's investigation message to identify who caused the second step to fail."""
 
     def wipe(self) -> None:
@@ -136,7 +136,7 @@ class Gathering(Protocol):
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
         """Turn all second messages into the coordinator's final message and the recovery data, or raise
-        KeygenTrouble.
+        KeygenError.
         """
 
     def investigation(self, participant: int) -> bytes:
@@ -147,13 +147,13 @@ class Group(Protocol):
     """The public side of a key that several participants sign with."""
 
     @property
-    def gives_nonces(self) -> bool:
+    def uses_nonces(self) -> bool:
         """True if signers exchange nonces before signing, False if each signs independently."""
 
     def point(self, participants: Sequence[int]) -> Point:
         """Return the untweaked key that exactly these participants sign with. Raise ValueError if there is none."""
 
-    def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
+    def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
         """Return True if all the public nonces are well formed. A malformed one would abort any session that
         used it.
         """
@@ -188,7 +188,7 @@ class Key(Protocol):
         """Return the signing group. `ids` maps each signer's index to its participant index in this key."""
 
     def check(self, public: PublicWallet) -> None:
-        """Raise KeygenTrouble unless the recovery data matches the wallet that was derived from it."""
+        """Raise KeygenError unless the recovery data matches the wallet that was derived from it."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is the participant's scheme-specific acknowledgement of this key's recovery data."""
@@ -206,20 +206,20 @@ class Scheme(Protocol):
         """The exact versions of the specifications. Parties with different versions never share a session."""
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Gathering:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
+        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Key:
-        """Validate recovery data against the charter and return the public key, or raise KeygenTrouble."""
+        """Validate recovery data against the charter and return the public key, or raise KeygenError."""
 
 
 class SecretScheme(Protocol):
     """The secret side of a scheme, used only by the vault."""
 
-    def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> Dealing:
-        """Start a participant's side of key generation, or raise KeygenTrouble. `entropy` is 32 fresh random bytes."""
+    def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> KeygenParticipant:
+        """Start a participant's side of key generation, or raise KeygenError. `entropy` is 32 fresh random bytes."""
 
     def recover(self, charter: Charter, secrets: Secrets, recovery_data: bytes) -> Share:
-        """Derive this participant's share from its keys and the recovery data, or raise KeygenTrouble."""
+        """Derive this participant's share from its keys and the recovery data, or raise KeygenError."""
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
         """Return the scheme-specific acknowledgement that the recovery data is backed up. It may be empty."""

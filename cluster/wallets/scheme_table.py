@@ -48,7 +48,7 @@ def check_new(charter: Charter) -> None:
 
 
 def gather(charter: Charter, messages: Sequence[bytes], known: Known) -> Gathering:
-    """Start the coordinator's side of key generation from all first messages, or raise KeygenTrouble."""
+    """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
     return scheme_of(charter).gathering(charter, messages, known)
 
 

@@ -74,7 +74,7 @@ class SingleShare:
 class SingleGroup:
     """The plain keys of one leaf, by participant index."""
 
-    gives_nonces = False
+    uses_nonces = False
 
     def __init__(self, keys: Mapping[int, ExtendedKey]) -> None:
         self._keys = {participant: WalletKey(key) for participant, key in keys.items()}
@@ -83,7 +83,7 @@ class SingleGroup:
         """Always raise ValueError, because the signers have no joint key."""
         raise ValueError(f"participants {list(participants)} have no joint key; each signs with its own")
 
-    def takes_nonces(self, pubnonces: Sequence[bytes]) -> bool:
+    def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
         """Return True if `pubnonces` is empty, as plain keys exchange no nonces."""
         return not pubnonces
 

@@ -11,7 +11,7 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST
 from cluster.wallets.outputs import public_wallet
 from cluster.wallets.routes import Route, routes_of
-from cluster.wallets.scheme import Key, KeygenTrouble, Known, Signer
+from cluster.wallets.scheme import Key, KeygenError, Known, Signer
 from cluster.wallets.scheme_table import scheme_of
 from curve import schnorr_verify, tagged_hash
 from taproot import FURTHER, PublicWallet, SigningTask, WalletPath
@@ -75,7 +75,7 @@ class Wallet:
         """The next unused index of each branch."""
         return self.next_receive, self.next_change
 
-    def having_used(self, next_receive: int, next_change: int) -> Wallet:
+    def with_used(self, next_receive: int, next_change: int) -> Wallet:
         """Return a copy in which all addresses below these indexes count as used."""
         if next_receive <= self.next_receive and next_change <= self.next_change:
             return self
@@ -85,7 +85,7 @@ class Wallet:
             next_change=max(next_change, self.next_change),
         )
 
-    def said_used(self, next_receive: int, next_change: int) -> Wallet:
+    def with_claimed_use(self, next_receive: int, next_change: int) -> Wallet:
         """Mark addresses as used on a user's claim. Raise ValueError for a jump large enough to be a typo."""
         for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
             if claimed > known + FURTHER:
@@ -93,7 +93,7 @@ class Wallet:
                     f"{claimed} is too high: {known} addresses are known to be used, "
                     f"and at most {FURTHER:_} are added at a time"
                 )
-        return self.having_used(next_receive, next_change)
+        return self.with_used(next_receive, next_change)
 
     def session_id(self, request_id: bytes, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
         """Return the id of a signing session: a hash of everything that its partial signatures depend on."""
@@ -181,14 +181,14 @@ def check_named_wallets(charter: Charter, known: Known) -> None:
 
 
 def read_wallet(charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-    """Validate recovery data against the charter and build the wallet, or raise KeygenTrouble."""
+    """Validate recovery data against the charter and build the wallet, or raise KeygenError."""
     key = scheme_of(charter).read_key(charter, recovery_data)
     others = {wallet_id: other.wallet_key for wallet_id, other in known.items()}
     try:
         public = public_wallet(charter, key.wallet_key, others)
         routes = routes_of(charter, key, public, known)
     except ValueError:
-        raise KeygenTrouble("wallet-leaf") from None
+        raise KeygenError("wallet-leaf") from None
     key.check(public)
     return Wallet(charter, recovery_data, key, public, routes)
 

@@ -46,7 +46,7 @@ from cluster.state_store.reading import look, read_chain
 from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role
 from cluster.transport import CoordinatorEndpoint
 from cluster.wallets.backup import Backup, BackupError, read_backup, write_backup
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, read_wallet
 from curve import tagged_hash
 from taproot import Payment, PsbtRefused, build_psbt, read_spend, same_wallet, without_previous
@@ -236,9 +236,7 @@ def sealed_record_door() -> Parser:
 
 def recovery_door() -> Parser:
     _, wallet, _ = staged()
-    return Parser(
-        (wallet.recovery_data,), lambda data: read_wallet(wallet.charter, data, {}), (KeygenTrouble,)
-    )
+    return Parser((wallet.recovery_data,), lambda data: read_wallet(wallet.charter, data, {}), (KeygenError,))
 
 
 def backup_door() -> Parser:

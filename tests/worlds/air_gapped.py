@@ -13,10 +13,10 @@ from cluster.messages.offline import ROUND_TRIP_MS, BundleAsk
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, CopyShown
 from cluster.node.vault import Vault
-from cluster.offline.attend import Wishes, attend
-from cluster.offline.envelope import Back, There, unwrap, wrap
+from cluster.offline.attend import RunOptions, attend
+from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
 from cluster.offline.judge import OfflineJudge
-from cluster.offline.round_trip import Brought, OfflineRun, Premises
+from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
 from cluster.offline.told import trouble
 from cluster.records.journal import SignedRecord, read
 from cluster.records.listed import Listed
@@ -114,7 +114,7 @@ class SafeWorld(PolicedWorld):
         told = self.errand(BundleAsk(tuple(map(self.key, names)), request, drill), at)
         if told.bundle is None:
             raise trouble(told, self.roster, is_import=False)
-        return wrap(There(told.bundle))
+        return wrap(BundleEnvelope(told.bundle))
 
     def hand_in(self, answer, at="client"):
         return self.errand(BundleAsk(answer=unwrap(answer).answer), at)
@@ -123,13 +123,13 @@ class SafeWorld(PolicedWorld):
         """Switch the device on, give it the bundle, and switch it off; its answer."""
         name = name or self.offline[-1]
         keeper = self.keepers[name]
-        brought = Brought.read(unwrap(bundle).bundle, self.roster, self.key(name))
+        brought = VerifiedBundle.read(unwrap(bundle).bundle, self.roster, self.key(name))
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
-        answer = attend(keeper.visit, keeper, Wishes(**wishes))
+        answer = attend(keeper.visit, keeper, RunOptions(**wishes))
         for pool in keeper.visit.pools.moved.values():
             keeper.paper = pool.words
-        return answer and wrap(Back(answer))
+        return answer and wrap(AnswerEnvelope(answer))
 
     def premises(self, name, *rescuers):
         seat, keeper = self.seats[name], self.keepers[name]
@@ -149,7 +149,7 @@ class SafeWorld(PolicedWorld):
                     met = self.watch.sessions_of_nonce.setdefault((name, nonce), kept.session_id)
                     assert met == kept.session_id, "a nonce met two sessions"
 
-        return Premises(node, vault, judge, chain, keeper, commit, self.entropy)
+        return RunContext(node, vault, judge, chain, keeper, commit, self.entropy)
 
     def round_trip(self, view=None, *names, **wishes):
         answer = self.visit(self.export(view, *names), *names[:1], **wishes)

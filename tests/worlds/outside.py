@@ -86,7 +86,7 @@ class Outsiderly:
         me = keys.index(self.key)
         quorum = frozenset(part.participant for part in parts)
         tasks = subject.tasks(quorum)
-        if not subject.route.group.gives_nonces:
+        if not subject.route.group.uses_nonces:
             return SignerPart(me, (), tuple(self._single(subject, i) for i in range(len(tasks))))
         aggregate = aggregate_key(tuple(keys[i] for i in sorted(quorum)))
         by_key = {keys[part.participant].public_key: part.pubnonces for part in parts}

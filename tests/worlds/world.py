@@ -493,13 +493,13 @@ class World:
             )
         self.perform(name, self.person(name).says(request_id, yes, self.now, self.entropy()))
 
-    def says_of_change(self, name: str, change_id: bytes, yes: bool) -> None:
+    def answer_change(self, name: str, change_id: bytes, yes: bool) -> None:
         """A person looks at the changes of policies, finds this one, and agrees to it or cancels it."""
         person = self.person(name)
-        self.perform(name, person.look_at_changes(None, self.now, self.entropy()))
+        self.perform(name, person.refresh_changes(None, self.now, self.entropy()))
         if not self.run(lambda: change_id in person.changes.views):
             raise AssertionError(f"{name} cannot read it: {person.trouble} {person.changes.unread}")
-        self.perform(name, person.says_of_change(change_id, yes, self.now, self.entropy()))
+        self.perform(name, person.answer_change(change_id, yes, self.now, self.entropy()))
 
     def answer(self, name: str, answer: OwnerSays) -> None:
         """A node's owner speaks."""

@@ -16,7 +16,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import Refused, UsageError
 from cluster.walletdb.provider import LEAST_BLOCKS, ask_provider
 from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import Offered
+from cluster.walletdb.swaps import StoredSwap
 from taproot import Invoice
 from taproot.invoices import NotProven
 
@@ -29,10 +29,10 @@ _MIN_VALIDITY_S = 600
 """A provider pays only after one confirmation, so the nodes refuse an invoice that expires sooner than this."""
 
 
-def sync_swaps(wallet: SyncedWallet) -> list[Offered]:
+def sync_swaps(wallet: SyncedWallet) -> list[StoredSwap]:
     """Update the wallet's open swaps from the chain, and return all of its swaps, oldest first."""
 
-    def is_open(offer: Offered) -> bool:
+    def is_open(offer: StoredSwap) -> bool:
         swaps, state = wallet.swaps, wallet.swaps.state(offer)
         if state is SwapState.OFFERED:
             return swaps.read_to(offer) <= offer.swap.timeout + _LATE_BLOCKS
@@ -77,13 +77,13 @@ def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
         )
 
 
-def check_same_invoice(offer: Offered, invoice: Invoice) -> None:
+def check_same_invoice(offer: StoredSwap, invoice: Invoice) -> None:
     """Raise Refused if the swap belongs to a different invoice with the same payment hash."""
     if offer.swap.invoice != invoice:
         raise _hash_reused(offer)
 
 
-def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> Offered:
+def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSwap:
     """Return the provider's earlier offer if it is still usable, and otherwise get, verify and store a new one.
 
     An empty `provider` means the one that was used last.
@@ -113,7 +113,7 @@ def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> Offered:
     return offer
 
 
-def _check_not_failed(wallet: SyncedWallet, offer: Offered) -> None:
+def _check_not_failed(wallet: SyncedWallet, offer: StoredSwap) -> None:
     refresh_reports(wallet, [offer])
     if wallet.swaps.report(offer).says_failed:
         raise Refused(
@@ -123,7 +123,7 @@ def _check_not_failed(wallet: SyncedWallet, offer: Offered) -> None:
         )
 
 
-def _hash_reused(offer: Offered) -> Refused:
+def _hash_reused(offer: StoredSwap) -> Refused:
     return Refused(
         f"another invoice has the same payment hash (see `assent swap show {offer.id}`); ask for a new invoice",
         code="payment-hash-reused",

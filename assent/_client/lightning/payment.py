@@ -20,9 +20,9 @@ from assent._client.restore import restore_payments
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import PeerError, Waiting
-from cluster.walletdb.payments import meant_by
+from cluster.walletdb.payments import invoice_key
 from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import Offered
+from cluster.walletdb.swaps import StoredSwap
 from taproot import Invoice, OutPoint, Payment
 from taproot.choose import Draft
 
@@ -48,7 +48,7 @@ class InvoicePayment:
     @property
     def payment_key(self) -> str:
         """The key under which the funding transaction is stored."""
-        return meant_by(self.invoice)
+        return invoice_key(self.invoice)
 
     def draft(self, wallet: SyncedWallet) -> Draft:
         """Get a verified offer and build the transaction that funds it. Only the offer is stored."""
@@ -93,7 +93,7 @@ def _prepare(client: ClientSession, wallet: SyncedWallet) -> None:
     restore_payments(client, wallet)
 
 
-def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float) -> Offered:
+def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float) -> StoredSwap:
     """Sign and broadcast the transaction that funds a swap for the invoice, and return that swap."""
     key = order.payment_key
     pending = begin(client, wallet, key, resume_or_draft(wallet, key, lambda: order.draft(wallet)))
@@ -106,8 +106,8 @@ def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wa
 
 
 def _await_receipt(
-    client: ClientSession, wallet: SyncedWallet, offer: Offered, fee: Fee, deadline: float
-) -> Offered:
+    client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, deadline: float
+) -> StoredSwap:
     """Sync until the chain shows the preimage. The provider's status is reported, but never ends the wait."""
     if wallet.swaps.state(offer) is SwapState.OFFERED:
         client.progress(ReceiptAwaited(offer.id))
@@ -130,7 +130,7 @@ def _await_receipt(
     return offer
 
 
-def _no_receipt(offer: Offered, report: ProviderReported) -> Waiting:
+def _no_receipt(offer: StoredSwap, report: ProviderReported) -> Waiting:
     if report.next_step:
         return Waiting(report.describe(), code="provider-failed")
     status = f"{report.status}; " if report.status else ""
@@ -142,7 +142,7 @@ def _no_receipt(offer: Offered, report: ProviderReported) -> Waiting:
 
 
 def _refund_if_due(
-    client: ClientSession, wallet: SyncedWallet, offer: Offered, fee: Fee, wait_s: float
+    client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, wait_s: float
 ) -> None:
     """Raise PeerError if the swap is refunded, or if its timeout has passed; in that case refund it first."""
     if wallet.swaps.state(offer) is SwapState.REFUNDED:

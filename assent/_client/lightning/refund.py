@@ -17,7 +17,7 @@ from assent._client.state import SyncedWallet
 from chain.source import ChainFault, Seen
 from cluster.errors import ChainError, Refused, UsageError, Waiting
 from cluster.walletdb.payments import ASKED_FOR_S
-from cluster.walletdb.swaps import Offered, locked_by
+from cluster.walletdb.swaps import StoredSwap, locked_by
 from taproot import CHANGE, OutPoint, SignedTransaction, WalletPath
 from taproot.build import build_refund
 from taproot.swap_fields import MOST_SWAPS
@@ -69,7 +69,7 @@ def refund_swap(
 def refund_coins(
     client: ClientSession,
     wallet: SyncedWallet,
-    offer: Offered,
+    offer: StoredSwap,
     locked: Mapping[OutPoint, int],
     fee: Fee,
     wait_s: float,
@@ -84,7 +84,7 @@ def refund_coins(
     try:
         signed = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=ASKED_FOR_S).final
     except Refused:
-        wallet.swaps.keep_refund(offer, b"")
+        wallet.swaps.store_refund(offer, b"")
         raise
     assert signed is not None  # a FROST wallet has no external co-signer
     if wallet.source is not None:
@@ -93,7 +93,7 @@ def refund_coins(
 
 
 def _refund_psbt(
-    client: ClientSession, wallet: SyncedWallet, offer: Offered, locked: Mapping[OutPoint, int], fee: Fee
+    client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, locked: Mapping[OutPoint, int], fee: Fee
 ) -> bytes:
     """Return the stored refund if it spends the same coins, and otherwise build and store a new one."""
     coins = dict(sorted(locked.items(), key=lambda coin: -coin[1])[:MOST_SWAPS])
@@ -106,11 +106,11 @@ def _refund_psbt(
         psbt = build_refund(wallet.known.wallet.public, offer.swap, coins, change, rate_kvb)
     except ValueError as error:
         raise UsageError(f"{error}; use a lower fee rate", code="refund-fee-too-high") from None
-    wallet.swaps.keep_refund(offer, psbt)
+    wallet.swaps.store_refund(offer, psbt)
     return psbt
 
 
-def _broadcast(wallet: SyncedWallet, offer: Offered, signed: SignedTransaction) -> None:
+def _broadcast(wallet: SyncedWallet, offer: StoredSwap, signed: SignedTransaction) -> None:
     wallet.disconnect()  # the connection may have gone stale while the owners decided
     wallet.sync()
     try:
@@ -124,7 +124,7 @@ def _broadcast(wallet: SyncedWallet, offer: Offered, signed: SignedTransaction) 
     wallet.progress(Broadcast(signed.txid_hex))
 
 
-def _refundable(wallet: SyncedWallet, offer: Offered, lockups: Sequence[Seen]) -> dict[OutPoint, int]:
+def _refundable(wallet: SyncedWallet, offer: StoredSwap, lockups: Sequence[Seen]) -> dict[OutPoint, int]:
     """Return the unspent coins of the swap with their amounts. Raise if there are none."""
     if not all(locked_by(tx, offer) for tx in lockups):
         raise UsageError(f"the given transaction locks nothing in swap {offer.id}", code="swap-not-funded")

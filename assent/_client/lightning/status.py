@@ -11,7 +11,7 @@ from assent._client.state import SyncedWallet
 from chain.connector import Connector
 from cluster.walletdb.provider import Report, ask_status, host_of
 from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import Offered
+from cluster.walletdb.swaps import StoredSwap
 
 __all__ = ["connector_of", "provider_status", "refresh_reports", "summary", "next_step"]
 
@@ -27,13 +27,13 @@ def connector_of(wallet: SyncedWallet) -> Connector:
     return Connector(wallet.socks)
 
 
-def refresh_reports(wallet: SyncedWallet, swaps: Sequence[Offered], *, max_age_s: int = 0) -> None:
+def refresh_reports(wallet: SyncedWallet, swaps: Sequence[StoredSwap], *, max_age_s: int = 0) -> None:
     """Ask the providers about the open swaps among `swaps`, and store each answer or failure.
 
     A swap that was asked about within the last `max_age_s` seconds is skipped.
     """
     now_s = int(time.time())
-    due: dict[str, list[tuple[Offered, Report]]] = {}
+    due: dict[str, list[tuple[StoredSwap, Report]]] = {}
     for offer in reversed(swaps):  # the newest first, in case time runs out
         report = wallet.swaps.report(offer)
         if report.id and not 0 <= now_s - report.asked_s < max_age_s and _is_open(wallet, offer):
@@ -56,17 +56,17 @@ def refresh_reports(wallet: SyncedWallet, swaps: Sequence[Offered], *, max_age_s
         thread.join(max(0, deadline - time.monotonic()))
     for offer, report in (pair for pairs in due.values() for pair in pairs):
         answer = answers.get(offer.script, replace(report, error="it did not answer in time"))
-        wallet.swaps.keep_report(offer, replace(answer, asked_s=now_s))
+        wallet.swaps.store_report(offer, replace(answer, asked_s=now_s))
 
 
-def _is_open(wallet: SyncedWallet, offer: Offered) -> bool:
+def _is_open(wallet: SyncedWallet, offer: StoredSwap) -> bool:
     state = wallet.swaps.state(offer)
     return state is SwapState.LOCKED or (
         state is SwapState.OFFERED and wallet.book.height < offer.swap.timeout
     )
 
 
-def provider_status(wallet: SyncedWallet, offer: Offered) -> str:
+def provider_status(wallet: SyncedWallet, offer: StoredSwap) -> str:
     """Describe the provider's last answer about an open swap; "" if there is none."""
     report = wallet.swaps.report(offer)
     if not _is_open(wallet, offer):
@@ -82,7 +82,7 @@ def provider_status(wallet: SyncedWallet, offer: Offered) -> str:
     return "; ".join(parts)
 
 
-def next_step(wallet: SyncedWallet, offer: Offered) -> str:
+def next_step(wallet: SyncedWallet, offer: StoredSwap) -> str:
     """Describe how an open swap can end, judging by the chain alone."""
     if wallet.swaps.claims_without_receipt(offer):
         return (
@@ -105,7 +105,7 @@ def _duration(blocks: int) -> str:
     return f"{round(blocks / 6)} hours" if blocks < 288 else f"{round(blocks / 144)} days"
 
 
-def summary(wallet: SyncedWallet, offer: Offered) -> str:
+def summary(wallet: SyncedWallet, offer: StoredSwap) -> str:
     """Describe a swap for a phone's history, which shows 400 characters: the provider's free text comes last."""
     state, report = wallet.swaps.state(offer), wallet.swaps.report(offer)
     if state is SwapState.PAID:

@@ -13,7 +13,7 @@ from assent._client.state import SyncedWallet
 from chain.source import Seen
 from cluster.errors import UsageError
 from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import Offered
+from cluster.walletdb.swaps import StoredSwap
 from taproot import Invoice, script_to_address
 
 __all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim", "show_swap", "swap_info"]
@@ -88,7 +88,7 @@ def record_claim(wallet: SyncedWallet, swap_id: str, claim: Seen) -> SwapInfo:
     return swap_info(wallet, wallet.swaps.named(swap_id))
 
 
-def swap_info(wallet: SyncedWallet, offer: Offered) -> SwapInfo:
+def swap_info(wallet: SyncedWallet, offer: StoredSwap) -> SwapInfo:
     """Return what is stored about a swap, without any network access."""
     swaps, address = wallet.swaps, script_to_address(offer.script, wallet.known.wallet.public.network)
     assert address is not None  # every swap output has an address

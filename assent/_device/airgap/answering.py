@@ -20,9 +20,9 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import PolicyProposed
-from cluster.offline.attend import Wishes, attend
+from cluster.offline.attend import RunOptions, attend
 from cluster.offline.owner import Owner
-from cluster.offline.round_trip import Brought, OfflineRun
+from cluster.offline.round_trip import OfflineRun, VerifiedBundle
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
@@ -110,7 +110,7 @@ def answer_bundle(
     datadir: DataDir,
     unlock: Callable[[DataDir], Seed],
     bundle: SignedMessage,
-    wishes: Wishes,
+    wishes: RunOptions,
     owner_for: Callable[[AirGappedSigner, Container[bytes]], Owner],
     progress: Progress,
 ) -> BundleResult:
@@ -120,7 +120,7 @@ def answer_bundle(
     the owner already approved during pairing.
     """
     with opened(datadir, "node") as party:
-        verified = Brought.read(bundle, party.need_roster(), party.part.identity)
+        verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
             run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
             incomplete = [wallet.wallet_id for wallet in keygen.wallets.values() if not wallet.may_receive]

@@ -15,7 +15,7 @@ from cluster.keys.seed import Seed
 from cluster.messages.states import Stage
 from cluster.node.plans import Plan
 from cluster.offline.pool import Kept, Pools
-from cluster.offline.round_trip import Premises
+from cluster.offline.round_trip import RunContext
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
@@ -66,7 +66,7 @@ class AirGappedSigner:
     """A node without a network, loaded from its unlocked data directory."""
 
     party: Party
-    premises: Premises
+    premises: RunContext
 
     def receiving_address(self, wallet_name: str, index: int | None) -> WalletAddress:
         """Return the receiving address at `index`, or the first unused address if `index` is None."""

@@ -12,7 +12,7 @@ from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import UsageError
 from cluster.messages.kinds import SignedMessage
-from cluster.offline.envelope import Back, ParticipantEnvelope, unwrap
+from cluster.offline.envelope import AnswerEnvelope, ParticipantEnvelope, unwrap
 
 
 @click.command("import", short_help="Read the signer's answer and finish the payment (online device).")
@@ -32,7 +32,7 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
       assent offline import --camera
     """
     match unwrap(take(call, taking)):
-        case Back(answer=answer):
+        case AnswerEnvelope(answer=answer):
             _import(call, giving, answer)
         case ParticipantEnvelope(said=reply):
             signer = pairing_relay.hand_in(call, giving, reply)

@@ -17,8 +17,15 @@ from assent.events import Level
 from cluster.errors import Refused, UsageError
 from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.messages.offline import MAX_POOL
-from cluster.offline.attend import Wishes
-from cluster.offline.envelope import Back, ParticipantEnvelope, ServerEnvelope, There, unwrap, wrap
+from cluster.offline.attend import RunOptions
+from cluster.offline.envelope import (
+    AnswerEnvelope,
+    BundleEnvelope,
+    ParticipantEnvelope,
+    ServerEnvelope,
+    unwrap,
+    wrap,
+)
 
 
 @click.command(short_help="Verify a bundle and write the answer (air-gapped signer).")
@@ -53,7 +60,7 @@ def sign(
     proposal = None
     if policy is not None:
         proposal = policy_proposal(read_profile_files(policy, None, call.locate().network), str(policy))
-    _read_and_answer(call, taking, giving, Wishes(proposal, pool or 0, older))
+    _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older))
 
 
 @click.command(short_help="Join the wallet that `assent start` began (air-gapped signer).")
@@ -70,14 +77,14 @@ def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) 
     Run this command with each bundle, and give each answer to `assent offline import` on the device that ran
     `assent start`. The signer may be switched off between steps.
     """
-    _read_and_answer(call, taking, giving, Wishes(), kdf_memory)
+    _read_and_answer(call, taking, giving, RunOptions(), kdf_memory)
 
 
 def _read_and_answer(
-    call: Call, taking: Taking, giving: Giving, wishes: Wishes, kdf_memory: int | None = None
+    call: Call, taking: Taking, giving: Giving, wishes: RunOptions, kdf_memory: int | None = None
 ) -> None:
     match unwrap(take(call, taking)):
-        case There(bundle=bundle):
+        case BundleEnvelope(bundle=bundle):
             _answer(call, giving, bundle, wishes)
         case ServerEnvelope() as envelope:
             name, reply = take_part(call, envelope, kdf_memory)
@@ -91,7 +98,7 @@ def _read_and_answer(
             )
 
 
-def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: Wishes) -> None:
+def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOptions) -> None:
     output = call.output
     result = answer_bundle(
         call.locate(), call.unlock, bundle, wishes, partial(OwnerPrompts, output), output.report
@@ -108,7 +115,9 @@ def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: Wishes) -
             output.talk("Signed.", Level.APPROVAL)
         output.talk("Next, take the answer to an online device and run: assent offline import")
         suffix = "" if result.request_id == NO_ID else f"-{result.request_id.hex()[:8]}"
-        facts |= give(call, giving, wrap(Back(result.answer)), f"from-{result.signer}{suffix}.bundle")
+        facts |= give(
+            call, giving, wrap(AnswerEnvelope(result.answer)), f"from-{result.signer}{suffix}.bundle"
+        )
     output.give(facts, "")
     if result.state == "refused":
         raise Refused(

@@ -18,7 +18,7 @@ _DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
-class Stock:
+class KnownPool:
     """A nonce pool. `drawn` only avoids wasted round trips; the pool's owner alone prevents nonce reuse."""
 
     signed: SignedMessage
@@ -38,7 +38,7 @@ class Known:
 
     def __init__(self) -> None:
         self.nodes: set[bytes] = set()
-        self.stocks: dict[tuple[bytes, bytes], Stock] = {}
+        self.stocks: dict[tuple[bytes, bytes], KnownPool] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signers and pools from one record, either newly written or replayed at start."""
@@ -50,7 +50,7 @@ class Known:
                 assert isinstance(message.body, Pool)
                 old = self.stocks.get((wallet_id, message.header.sender))
                 before = () if old is None else old.taken_at_ms[1 - MAX_A_DAY :]
-                self.stocks[wallet_id, message.header.sender] = Stock(
+                self.stocks[wallet_id, message.header.sender] = KnownPool(
                     signed, message.body, (*before, entry.at_ms)
                 )
             case PoolDrawn(node=node, drawn=drawn):

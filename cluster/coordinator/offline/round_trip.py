@@ -25,7 +25,7 @@ MOST_TRIES = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class SessionPart:
     """A node's entry for an order. For an air-gapped signer, `answer` holds its partial signatures."""
 
     entry: OrderEntry
@@ -42,8 +42,8 @@ class RoundTrip:
     """
 
     job: Job
-    reserved: dict[int, Given] = field(default_factory=dict)
-    signed: dict[tuple[bytes, tuple[int, ...]], dict[int, Given]] = field(default_factory=dict)
+    reserved: dict[int, SessionPart] = field(default_factory=dict)
+    signed: dict[tuple[bytes, tuple[int, ...]], dict[int, SessionPart]] = field(default_factory=dict)
     drawn: dict[bytes, Quorum] = field(default_factory=dict)
     """The pool nonces assigned to each quorum, so that all its air-gapped signers get the same indexes."""
     node: bytes = NO_ID
@@ -56,7 +56,7 @@ class RoundTrip:
         approval = self._read(node, entry, now)
         if approval.signed != NO_ID:
             raise BadMessage("nonces-used", "the nonces already belong to a session")
-        self.reserved[approval.participant] = Given(entry, approval)
+        self.reserved[approval.participant] = SessionPart(entry, approval)
 
     def take(self, node: bytes, verdict: SignedMessage, part: SignedOffline, now: Now) -> None:
         """Store an air-gapped signer's part of a session. Raise BadMessage if it does not belong to this request."""
@@ -74,7 +74,7 @@ class RoundTrip:
                 "answer-session", "the partial signatures do not belong to a session of this request"
             )
         given = self.signed.setdefault((approval.signed, tuple(sorted(signers))), {})
-        given[approval.participant] = Given(entry, approval, (psigs.body.psigs, part.psigs))
+        given[approval.participant] = SessionPart(entry, approval, (psigs.body.psigs, part.psigs))
         self.node = node
         own_sessions = [name for name, parts in self.signed.items() if approval.participant in parts]
         for name in own_sessions[: -2 * MAX_QUORUMS]:
@@ -90,7 +90,7 @@ class RoundTrip:
             subject.nonce_count,
             now.wall_ms,
         )
-        if approval.identity != node or not subject.route.group.takes_nonces(approval.pubnonces):
+        if approval.identity != node or not subject.route.group.nonces_valid(approval.pubnonces):
             raise BadMessage("nonces-invalid", "the nonces are invalid or from another node")
         return approval
 
@@ -148,14 +148,14 @@ class RoundTrip:
         )
 
 
-def _meets_conditions(given: list[Given], roster: Roster) -> bool:
+def _meets_conditions(given: list[SessionPart], roster: Roster) -> bool:
     """Return True if this quorum meets the conditions of all the nodes that have yet to sign."""
     seats = [seat_of(roster, part.approval.identity, part.approval.verdict.policy_digest) for part in given]
     online = (part.approval.verdict for part in given if part.answer is None)
     return not any(fault for verdict in online for fault in conditions_of(verdict).faults(seats))
 
 
-def _session(session_id: bytes, given: list[Given], now: Now) -> Session:
+def _session(session_id: bytes, given: list[SessionPart], now: Now) -> Session:
     return Session(
         session_id,
         tuple(part.approval.identity for part in given),

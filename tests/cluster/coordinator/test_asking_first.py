@@ -11,7 +11,7 @@ from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.asking import PATIENCE_MS
-from cluster.coordinator.news import GATHER_MS, RUN
+from cluster.coordinator.news import BATCH_MS, RUN
 from cluster.messages.codec import MessageSigner, open_message
 from cluster.messages.kinds import Decision, Final, Kind, Propose
 from cluster.node.ticket import State
@@ -99,7 +99,7 @@ def test_of_a_run_of_payments_it_hears_together_and_misses_none(paid):
     before = world.heard(spare, Kind.FINAL)
     ids = run_of(world, wallet, RUN + 2)
     assert world.heard(spare, Kind.FINAL) == before + RUN
-    world.run(ms=GATHER_MS + 20)
+    world.run(ms=BATCH_MS + 20)
     assert {world.node(spare).signing.tickets.trace(one).state for one in ids} == {State.FINAL}
 
 

@@ -371,7 +371,7 @@ def test_no_lie_about_a_request_makes_a_word_of_it_be_said_no_more(lie: str) -> 
     for _ in range(3):
         evil.tell("ann", Kind.STATUS, Status(lie, ("person-clock",), ()), request_id=view.subject.request_id)
         assert not mine.over
-        assert not mine.heard_by_enough
+        assert not mine.is_delivered
         world.run(ms=2_000)
     assert not mine.fault
     world.hook = honest
@@ -410,7 +410,9 @@ def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
     ask_both(world, view)
     evil, ann = EvilCoordinator(world), world.person("ann")
     evil.tell("ann", Kind.OPEN_LIST, OpenList((), ()))
-    world.perform("ann", ann.speak_to(world.seats["other"].identity.public, world.now, world.entropy()))
+    world.perform(
+        "ann", ann.use_coordinator(world.seats["other"].identity.public, world.now, world.entropy())
+    )
     world.perform("ann", ann.look(None, world.now, world.entropy()))
     world.run(lambda: ann.listed is not None, ms=1_000)
     evil.tell("ann", Kind.OPEN_LIST, OpenList((), ()))
@@ -514,7 +516,7 @@ def test_a_word_on_a_change_that_the_evil_one_keeps_reaches_its_node(who: str, y
     world.run(ms=3_000)
     [pending] = world.node("node0").policies.own.pending.values()
     deaf(world)
-    world.says_of_change(who, pending.terms.id, yes)
+    world.answer_change(who, pending.terms.id, yes)
     seen = world.person(who).changes.views[pending.terms.id]
     assert world.run(lambda: seen.heard, ms=10_000)
 

@@ -11,7 +11,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
-from cluster.coordinator.held_requests import MAX_TOLD
+from cluster.coordinator.held_requests import MAX_RESTORE_MESSAGES
 from cluster.coordinator.job import Job, Session
 from cluster.coordinator.sessions import MAX_HELD_SESSIONS, Sessions
 from cluster.devices.client import REQUEST_LIFE_MS
@@ -162,11 +162,11 @@ def test_ends_that_finish_nothing_are_looked_at_so_often_and_no_more() -> None:
     world.run(ms=2_000)
     node = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
     false = HeldFinal(((b"\x01" * 64,),), (0, 1))
-    for _ in range(MAX_TOLD + 10):
+    for _ in range(MAX_RESTORE_MESSAGES + 10):
         tell(world, node, "node1", Kind.HELD_FINAL, false, view)
     counts = world.coordinator.complaints.counts
     me = world.seats["node1"].identity.public
-    assert (counts[me, "final-invalid"], counts[me, "held-often"]) == (MAX_TOLD, 10)
+    assert (counts[me, "final-invalid"], counts[me, "held-often"]) == (MAX_RESTORE_MESSAGES, 10)
     for name in ("node1", "node2"):
         world.answer(name, Answer(view.subject.request_id, True))
     assert world.run(lambda: view.final is not None), (
@@ -254,7 +254,7 @@ def test_nobody_is_to_blame_for_addresses_that_the_new_one_does_not_know_yet() -
     for index in (900, 1800):
         view = world.request(wallet, far(wallet, index))
         assert world.run(lambda view=view: view.final is not None)  # type: ignore[misc]
-        wallet = wallet.having_used(index + 1, 1)
+        wallet = wallet.with_used(index + 1, 1)
     asking.append(True)
     view = world.request(wallet, far(wallet, 2700))
     world.run(ms=2_000)

@@ -112,7 +112,7 @@ def test_where_all_must_sign_the_rebuilt_wallet_shows_its_addresses() -> None:
 
 def test_one_node_cannot_flood_the_true_wallet_out(monkeypatch: pytest.MonkeyPatch) -> None:
     """It hands in one false wallet after the other, between the words of two honest nodes."""
-    monkeypatch.setattr("cluster.coordinator.held_wallets.MAX_DOUBTED", 2)
+    monkeypatch.setattr("cluster.coordinator.held_wallets.MAX_UNPROVEN", 2)
     world = World()
     wallet = world.make_wallet()
     for name in ("node1", "node2"):

@@ -34,7 +34,7 @@ def test_what_its_client_was_told_is_not_taken_is_not_signed() -> None:
     assert world.run(lambda: first.final is not None)
     world.stop("coord")
     world.run(ms=10_000)  # the client speaks to the spare
-    wallet = wallet.having_used(*first.subject.next_indexes)  # as its records say
+    wallet = wallet.with_used(*first.subject.next_indexes)  # as its records say
     view = world.request(wallet, paid(wallet, "second", 1500))
     world.run(lambda: view.state in ENDED, ms=60_000)
     was_told = view.state, view.codes

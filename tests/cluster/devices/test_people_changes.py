@@ -12,7 +12,7 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
-from cluster.devices.person_changes import ChangesSeen, ChangeView
+from cluster.devices.person_changes import ChangeView, PolicyChangeViews
 from cluster.messages.codec import MessageSigner, open_message, seal_message
 from cluster.messages.kinds import (
     NO_ID,
@@ -36,14 +36,14 @@ from cluster.requests.policy_changes import Terms
 OTHER = b"\x07" * 32
 
 
-def seen(world: ChangingWorld, name: str = "ann") -> ChangesSeen:
+def seen(world: ChangingWorld, name: str = "ann") -> PolicyChangeViews:
     return world.person(name).changes
 
 
-def look(world: ChangingWorld, name: str = "ann", wanted: Iterable[bytes] | None = None) -> ChangesSeen:
+def look(world: ChangingWorld, name: str = "ann", wanted: Iterable[bytes] | None = None) -> PolicyChangeViews:
     """A person asks, and hears whatever there is to hear."""
-    world.perform(name, world.person(name).look_at_changes(wanted, world.now, world.entropy()))
-    assert world.run(lambda: seen(world, name).has_looked, ms=10_000)
+    world.perform(name, world.person(name).refresh_changes(wanted, world.now, world.entropy()))
+    assert world.run(lambda: seen(world, name).is_loaded, ms=10_000)
     return seen(world, name)
 
 
@@ -53,7 +53,7 @@ def view_of(world: ChangingWorld, pending: Pending, name: str = "ann") -> Change
 
 def says(world: ChangingWorld, pending: Pending, yes: bool, name: str = "ann", ms: int = 5_000) -> ChangeView:
     """A person answers, and what follows from it follows."""
-    world.says_of_change(name, pending.terms.id, yes)
+    world.answer_change(name, pending.terms.id, yes)
     view = seen(world, name).views[pending.terms.id]
     world.run(lambda: view.heard, ms=ms)
     return view
@@ -89,7 +89,7 @@ def test_whoever_may_only_cancel_cancels() -> None:
     view = view_of(world, pending, "bob")
     assert seen(world, "bob").rights(view) == ["cancel"]
     with pytest.raises(ValueError, match="does not allow you"):
-        world.says_of_change("bob", pending.terms.id, True)
+        world.answer_change("bob", pending.terms.id, True)
     assert view.answered is None
     view = says(world, pending, False, "bob")
     assert (view.state, view.ended, view.by) == ("cancelled", "cancelled", world.identity("bob").public)
@@ -106,7 +106,7 @@ def test_where_the_owner_alone_decides_a_person_only_looks() -> None:
     assert seen(world).rights(view) == []
     for yes in (True, False):
         with pytest.raises(ValueError, match="does not allow you"):
-            world.says_of_change("ann", pending.terms.id, yes)
+            world.answer_change("ann", pending.terms.id, yes)
     assert world.kept("ann", ChangeAnswered) == []
 
 
@@ -123,7 +123,7 @@ def test_what_was_said_is_a_record_and_a_no_is_for_good() -> None:
     world.restart("ann")
     view = view_of(world, pending)
     with pytest.raises(ValueError, match="cancelled"):
-        world.says_of_change("ann", pending.terms.id, True)
+        world.answer_change("ann", pending.terms.id, True)
     assert seen(world).rights(view) == []
     says(world, pending, False)  # the same once more, for a coordinator that did not carry it
     assert len(world.kept("ann", ChangeAnswered)) == 2
@@ -133,7 +133,7 @@ def test_the_record_is_written_before_the_word_leaves() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
     look(world)
-    step = world.person("ann").says_of_change(pending.terms.id, True, world.now, world.entropy())
+    step = world.person("ann").answer_change(pending.terms.id, True, world.now, world.entropy())
     assert [record.kind for record in step.store] == ["change-answered"]
     coord = world.identity("coord").public
     said = [open_message(one.letter, one.signature, world.identity("ann").public) for one in step.send]
@@ -207,7 +207,7 @@ class Evil:
         self.look()
 
     @property
-    def seen(self) -> ChangesSeen:
+    def seen(self) -> PolicyChangeViews:
         return seen(self.world)
 
     @property
@@ -216,7 +216,7 @@ class Evil:
 
     def look(self) -> None:
         ann = self.world.person("ann")
-        self.world.perform("ann", ann.look_at_changes(None, self.world.now, self.world.entropy()))
+        self.world.perform("ann", ann.refresh_changes(None, self.world.now, self.world.entropy()))
 
     def tell(self, kind: Kind, body: Body, request_id: bytes = NO_ID) -> None:
         coord, ann = self.world.identity("coord"), self.world.identity("ann").public
@@ -330,7 +330,7 @@ def test_an_old_announcement_is_not_shown_after_the_change_ended() -> None:
     evil.list((evil.true, "node0"))
     evil.relay(Kind.POLICY_CHANGE, old)
     assert (evil.trouble, evil.seen.views) == ("change-expired", {})
-    assert evil.seen.has_looked
+    assert evil.seen.is_loaded
 
 
 def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
@@ -341,7 +341,7 @@ def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
     evil.list((evil.true, "node0"))
     evil.carry("node0", Kind.POLICY_CHANGE, evil.true)
     world.perform(
-        "ann", world.person("ann").says_of_change(evil.pending.terms.id, True, world.now, world.entropy())
+        "ann", world.person("ann").answer_change(evil.pending.terms.id, True, world.now, world.entropy())
     )
     world.hook = lambda envelope: [envelope]
     view = evil.seen.views[evil.pending.terms.id]
@@ -375,7 +375,7 @@ def test_only_the_node_itself_says_that_it_has_a_consent_and_how_a_change_ended(
     evil.list((evil.true, "node0"))
     evil.carry("node0", Kind.POLICY_CHANGE, evil.true)
     world, change_id = evil.world, evil.pending.terms.id
-    world.perform("ann", world.person("ann").says_of_change(change_id, True, world.now, world.entropy()))
+    world.perform("ann", world.person("ann").answer_change(change_id, True, world.now, world.entropy()))
     ann, view = world.identity("ann").public, evil.seen.views[change_id]
     for author in ("coord", "node1", "bob"):
         evil.carry(author, Kind.POLICY_RECEIPT, PolicyReceipt(change_id, ann))

@@ -11,7 +11,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import World
 
-from cluster.coordinator.people import MAX_WORDS
+from cluster.coordinator.people import MAX_REPLIES
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
 from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
@@ -108,7 +108,7 @@ def fresh(stage: Stage) -> Stage:
 def test_what_is_true_is_read(fresh: Stage) -> None:
     fresh.tell(Kind.WALLET_SHOWN, fresh.shown(), wallet_id=fresh.wallet.wallet_id)
     fresh.tell(Kind.PROPOSE, Propose(fresh.view.request), request_id=fresh.request_id)
-    assert fresh.ann.has_looked
+    assert fresh.ann.is_loaded
     assert fresh.ann.views[fresh.request_id].subject.spend == fresh.view.subject.spend
     assert [record.kind for record in fresh.world.seats["ann"].disk] == ["wallet", "wallet-complete"]
 
@@ -332,15 +332,15 @@ def test_the_coordinator_tells_a_person_what_no_node_would_take(changes: dict[st
 
 def test_a_flood_of_words_is_bounded_at_the_coordinator_too() -> None:
     crowd = Crowd()
-    for _ in range(MAX_WORDS + 10):
+    for _ in range(MAX_REPLIES + 10):
         status = crowd.send()
     assert status is not None
     assert status.codes == ("person-too-often",)
-    assert crowd.kept() == MAX_WORDS
+    assert crowd.kept() == MAX_REPLIES
     taken = crowd.send(yes=False)
     assert taken is not None
     assert taken.state != "rejected"
-    assert crowd.kept() == MAX_WORDS + 1
+    assert crowd.kept() == MAX_REPLIES + 1
 
 
 def test_nobody_but_a_person_says_such_a_thing() -> None:

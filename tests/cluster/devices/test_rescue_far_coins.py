@@ -20,7 +20,7 @@ from taproot import OutPoint, WalletPath
 def told() -> Wallet:
     """The wallet as `assent rescue` has it: out of `backup_file`, so without the indexes that its party knows."""
     world = World()
-    wallet = world.make_wallet().having_used(1_501, 0)
+    wallet = world.make_wallet().with_used(1_501, 0)
     made = backup_of(encode(world.roster), wallet, encode(wallet.charter), ())
     return read_backup(write_backup(made))[1].with_acks()
 

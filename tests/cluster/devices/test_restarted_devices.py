@@ -70,7 +70,7 @@ class History:
         name = PEOPLE[which % 2]
         person = self.world.person(name)
         self.world.perform(name, person.look(None, *self.moment()))
-        self.world.run(lambda: person.has_looked, ms=500)
+        self.world.run(lambda: person.is_loaded, ms=500)
         if person.views:
             chosen = list(person.views)[which % len(person.views)]
             with contextlib.suppress(ValueError):
@@ -82,11 +82,11 @@ class History:
         if not self.world.node("node0").policies.own.pending:
             self.world.loosen(policy=WITH_PEOPLE)
         person = self.world.person(name)
-        self.world.perform(name, person.look_at_changes(None, *self.moment()))
-        self.world.run(lambda: person.changes.has_looked, ms=500)
+        self.world.perform(name, person.refresh_changes(None, *self.moment()))
+        self.world.run(lambda: person.changes.is_loaded, ms=500)
         for change_id in person.changes.views:
             with contextlib.suppress(ValueError):
-                self.world.perform(name, person.says_of_change(change_id, which % 3 > 0, *self.moment()))
+                self.world.perform(name, person.answer_change(change_id, which % 3 > 0, *self.moment()))
 
     def kill(self, which: int) -> None:
         """A device dies in its next step, before or after the commit, and starts again."""

@@ -102,7 +102,7 @@ class Stage:
         self.world.says("ann", self.open.subject.request_id, True)
         self.sign_with_an_outsider()
         self.change_policies()
-        self.try_out(wallet)
+        self.start_trial(wallet)
         self.export()
         self.drill_and_freeze(wallet)
         self.charter = encode(self.world.propose(self.world.charter(1, "other")).charter)
@@ -149,18 +149,18 @@ class Stage:
         world.run(ms=1_000)
         heard = next(iter(world.node("node1").policies.heard.heard))
         world.answer("node1", Answer(heard, True))
-        world.says_of_change("ann", heard, True)
+        world.answer_change("ann", heard, True)
         world.run(ms=1_000)
         world.answer("node0", Answer(heard, False))
         world.restart("node2")
         world.run(ms=1_000)
 
-    def try_out(self, wallet: Wallet) -> None:
+    def start_trial(self, wallet: Wallet) -> None:
         """What nodes would say of a payment, and which swaps they keep."""
         world = self.world
         body = Request(payment(wallet, label="tried"), "", NO_ID, None, "")
         read = read_once(wallet, body, world.seats["client"].identity.public)
-        trial, step = world.client.try_out(read, world.now, world.entropy())
+        trial, step = world.client.start_trial(read, world.now, world.entropy())
         world.perform("client", step)
         assert world.run(lambda: bool(trial.said))
         search, step = world.client.look_for_swaps(wallet, world.now, world.entropy())

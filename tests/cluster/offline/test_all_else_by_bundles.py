@@ -13,7 +13,7 @@ from assent.cli.commands import run
 from cluster.messages.codec import stored_message
 from cluster.messages.offline import BundleAsk, Outcome
 from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed, QuarantineEnded
-from cluster.offline.envelope import There, unwrap, wrap
+from cluster.offline.envelope import BundleEnvelope, unwrap, wrap
 from cluster.requests.drills import proves_alone
 
 SMALL = FRIENDS.replace("sent: unlimited", "sent: 10_000sat") + "change: {nodes: [role0], cooldown: 48h}\n"
@@ -129,7 +129,7 @@ def test_a_rescue_with_one_node_and_the_safe_and_no_coordinator():
         return node.courier.told
 
     told = phone_request(BundleAsk((world.key("node2"),), rescue.subject.request_id.hex()))
-    phone_request(BundleAsk(answer=unwrap(world.visit(wrap(There(told.bundle)))).answer))
+    phone_request(BundleAsk(answer=unwrap(world.visit(wrap(BundleEnvelope(told.bundle)))).answer))
     assert rescue.state == "final"
 
 
@@ -158,7 +158,7 @@ def test_lint_refuses_rules_that_need_a_clock(tmp_path, capsys, old, new, errors
 def announces(world, policy, ahead_ms=0):
     """At a visit whose bundle is dated so far ahead."""
     bundle = forged(world, unwrap(world.export()).bundle, made_at_ms=world.now.wall_ms + ahead_ms, letters=())
-    answer = world.visit(wrap(There(bundle)), policy=PolicyProposed(policy), older=True)
+    answer = world.visit(wrap(BundleEnvelope(bundle)), policy=PolicyProposed(policy), older=True)
     world.hand_in(answer)
     world.run(ms=1_000)
 
@@ -200,7 +200,7 @@ def test_a_person_s_no_to_a_looser_policy_waits_for_the_next_visit(restarts):
         world.restart("coord")
         world.run(ms=100)
     [change] = world.node("node0").policies.heard.heard
-    world.says_of_change("first", change, False)
+    world.answer_change("first", change, False)
     world.run(ms=100)
     world.stop("first")
     if restarts == "after the no":

@@ -12,7 +12,7 @@ from cluster.errors import ClusterError, UsageError
 from cluster.messages.codec import SIGNATURE_DOMAIN, seal_message, stored_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, NonceRequest, Order, OrderEntry, SignedMessage
 from cluster.messages.offline import BundleAsk, Outcome, Quorum
-from cluster.offline.envelope import Back, There, unwrap, wrap
+from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
 
 
 @pytest.fixture
@@ -96,22 +96,22 @@ def test_more_than_two_hundred_are_each_refused_with_a_sentence(world):
         world.run(ms=1_000)
     answer = unwrap(world.visit(world.export(view))).answer
     goods = [unwrap(world.export(world.asks(label=str(i)))).bundle for i in range(4)]
-    file = wrap(There(goods[0]))
+    file = wrap(BundleEnvelope(goods[0]))
     damaged = [flipped(file, random) for _ in range(20)] + [file[:size] for size in (0, 5, 13, 17, 900, -1)]
     messages = [*altered(world, goods[0], random), *mixed(world, goods), *swapped(world, goods[0]), answer]
-    bad = [*old, *damaged, *(wrap(There(one)) for one in messages)]
+    bad = [*old, *damaged, *(wrap(BundleEnvelope(one)) for one in messages)]
     assert len(set(bad)) >= 200
     before = (keeper.asked, world.signed("node2"))
     for bundle in bad:
         with pytest.raises(ClusterError, match=r"\Athis [^\n]{20,220}\Z"):
             world.visit(bundle)
     assert (keeper.asked, world.signed("node2")) == before
-    assert {world.hand_in(world.visit(wrap(There(one)))).outcome for one in goods} == {Outcome.FINAL}
+    assert {world.hand_in(world.visit(wrap(BundleEnvelope(one)))).outcome for one in goods} == {Outcome.FINAL}
 
 
 def test_a_date_far_ahead_does_not_shut_the_device(world):
     empty = unwrap(world.export(None, "node2")).bundle
-    world.visit(wrap(There(forged(world, empty, made_at_ms=2**43, letters=()))))
+    world.visit(wrap(BundleEnvelope(forged(world, empty, made_at_ms=2**43, letters=()))))
     view = world.asks()
     with pytest.raises(UsageError, match="--older"):
         world.round_trip(view)
@@ -124,7 +124,7 @@ def test_whatever_its_own_maker_alters_breaks_neither_end():
     world, random = SafeWorld(away=2).with_wallet(), Random(2)
     world.round_trip(None, "node1", pool=2)
     pool = unwrap(world.visit(world.export(None, "node2"), pool=2)).answer
-    world.hand_in(wrap(Back(pool)))
+    world.hand_in(wrap(AnswerEnvelope(pool)))
     bundle = world.export(world.asks(), "node2", "node1")
     answer = unwrap(world.visit(bundle)).answer
 
@@ -135,7 +135,7 @@ def test_whatever_its_own_maker_alters_breaks_neither_end():
     outcomes = set()
     for _ in range(60):
         with suppress(ClusterError):
-            world.visit(wrap(There(again(unwrap(bundle).bundle, "coord"))))
+            world.visit(wrap(BundleEnvelope(again(unwrap(bundle).bundle, "coord"))))
         [part] = body(answer).signed
         for key in ("nonces", "psigs"):
             lie = forged(world, answer, signed=(replace(part, **{key: again(getattr(part, key), "node2")}),))
@@ -149,7 +149,7 @@ def test_whatever_its_own_maker_alters_breaks_neither_end():
 def test_reserved_nonces_serve_only_the_session_that_the_offline_node_signed(world):
     view = world.asks()
     bundle = unwrap(world.export(view)).bundle
-    answer = body(unwrap(world.visit(wrap(There(bundle)))).answer)
+    answer = body(unwrap(world.visit(wrap(BundleEnvelope(bundle)))).answer)
     mine, other = (body(one).entry for one in body(bundle).reserved)
     with_me, with_other = (OrderEntry(answer.verdict, one.nonces) for one in answer.signed)
     fresh = OrderEntry(answer.verdict, forged(world, with_me.nonces, {"session_id": NO_ID}))
@@ -169,7 +169,7 @@ def test_reserved_nonces_serve_only_the_session_that_the_offline_node_signed(wor
 def test_a_rescuer_names_no_other_request_than_it_brings(world):
     good, keeper = unwrap(world.export(world.asks())).bundle, world.keepers["node2"]
     keeper.yes = False
-    world.visit(wrap(There(good)))
+    world.visit(wrap(BundleEnvelope(good)))
     keeper.yes, propose = True, body(good).letters[-1]
     for named in ("wallet_id",), ("wallet_id", "request_id"):
         harmless = forged(world, body(propose).request, dict.fromkeys(named, b"\x07" * 32))
@@ -177,14 +177,14 @@ def test_a_rescuer_names_no_other_request_than_it_brings(world):
             world, good, by="client", letters=(forged(world, propose, by="client", request=harmless),)
         )
         with pytest.raises(UsageError, match="several bundles"):
-            world.visit(wrap(There(lie)))
+            world.visit(wrap(BundleEnvelope(lie)))
 
 
 def test_nonces_that_name_some_session_stall_no_ordinary_order(world):
     """A coordinator of release 1 passes them on; an honest node that kept silent would be blamed for it."""
     view = world.asks()
     bundle = unwrap(world.export(view)).bundle
-    answer = body(unwrap(world.visit(wrap(There(bundle)))).answer)
+    answer = body(unwrap(world.visit(wrap(BundleEnvelope(bundle)))).answer)
     job, me = world.coordinator.signing.jobs.whole[view.subject.request_id], world.key("node0")
     header = replace(stored_message(bundle).header, kind=Kind.ORDER, addressee=me)
     for verdict in (forged(world, answer.verdict, expires_at_ms=0), answer.verdict):

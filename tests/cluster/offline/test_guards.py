@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS
 
 from cluster.errors import NonceError, Refused, UsageError
 from cluster.node.owner_commands import PolicyProposed
-from cluster.offline.envelope import There, unwrap, wrap
+from cluster.offline.envelope import BundleEnvelope, unwrap, wrap
 from cluster.records.log import Anchored
 
 
@@ -35,13 +35,13 @@ def test_nonces_count_only_with_their_maker_s_word_about_this_device(world):
         (forged(world, first, node=world.key("node1"), statement=None), second),
     ]:
         with pytest.raises(UsageError, match=r"not reserved|another bundle"):
-            world.visit(wrap(There(forged(world, good, reserved=reserved))))
+            world.visit(wrap(BundleEnvelope(forged(world, good, reserved=reserved))))
 
 
 def test_only_a_coordinator_brings_a_bundle_without_payment(world):
     lie = forged(world, unwrap(world.export()).bundle, by="client", letters=())
     with pytest.raises(UsageError, match="a rescue"):
-        world.visit(wrap(There(lie)))
+        world.visit(wrap(BundleEnvelope(lie)))
 
 
 def test_one_witness_shortens_no_cooldown():
@@ -51,7 +51,7 @@ def test_one_witness_shortens_no_cooldown():
     good = unwrap(world.export()).bundle
     first, second = body(good).reserved
     lie = forged(world, first, changes=(replace(body(first).changes[0], known_ms=9 * DAY_MS),))
-    world.visit(wrap(There(forged(world, good, reserved=(lie, second)))))
+    world.visit(wrap(BundleEnvelope(forged(world, good, reserved=(lie, second)))))
     assert world.keepers["node2"].visit.node.policies.own.pending
 
 

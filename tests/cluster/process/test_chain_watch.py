@@ -110,7 +110,7 @@ def test_nothing_is_told_while_another_command_reads_blocks_again(
         tip = follow(*args)
         if again and tip.height > 1:
             again.pop()
-            other.forget_above(0)
+            other.rewind_to(0)
         return tip
 
     monkeypatch.setattr(chain_watch, "follow", disturbed)

@@ -94,16 +94,16 @@ def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(ye
     world.says("ann", company.request_id, yes)
     world.run(ms=3_000)
     view = world.person("ann").views[company.request_id]
-    assert not view.heard_by_enough
+    assert not view.is_delivered
     told(company, Kind.STATUS, Status("final", (), ()))
     assert (view.state, view.kept_by()) == ("final", ())
-    assert view.heard_by_enough is yes
+    assert view.is_delivered is yes
 
 
 def test_a_no_that_two_of_three_nodes_have_stops_it() -> None:
     company = Company()
     company.says("ann", False)
-    assert company.world.person("ann").views[company.request_id].heard_by_enough
+    assert company.world.person("ann").views[company.request_id].is_delivered
 
 
 def test_nothing_is_said_by_a_clock_that_is_ahead() -> None:

@@ -12,7 +12,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.coordinator.held_requests import MAX_TOLD
+from cluster.coordinator.held_requests import MAX_RESTORE_MESSAGES
 from cluster.devices.client_views import SigningView
 from cluster.messages.codec import MessageSigner, open_inner
 from cluster.messages.kinds import (
@@ -419,7 +419,7 @@ def test_sessions_that_one_coordinator_ordered_without_end_are_no_complaint_at_a
             if len(signed_by(world, "node0")) == told:
                 break
         world.restart("node0")
-    assert len(signed_by(world, "node0")) > MAX_TOLD
+    assert len(signed_by(world, "node0")) > MAX_RESTORE_MESSAGES
     lose(world, "other")
     world.run(ms=30_000)
     assert not codes(world, "other")

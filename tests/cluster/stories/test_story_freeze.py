@@ -105,7 +105,7 @@ def test_whoever_freezes_hears_which_nodes_took_it() -> None:
     by_person(world, wallet, 5 * HOUR_MS)
     view = world.person("eva").freezes.views[wallet.wallet_id]
     assert world.run(lambda: view.answered)
-    assert view.stops_it
+    assert view.blocks_signing
     assert {receipt.left_ms for receipt in view.receipts.values()} == {5 * HOUR_MS}
     freeze(world, wallet)
     issued = world.node("node0").freezes.issued[wallet.wallet_id]
@@ -360,9 +360,9 @@ def test_a_coordinator_that_hides_a_freeze_shows_itself_by_its_silence() -> None
     world.run(ms=30_000)
     view = world.person("eva").freezes.views[wallet.wallet_id]
     assert not view.answered
-    assert not view.stops_it
+    assert not view.blocks_signing
     world.hook = lambda e: [] if e.kind in hidden and e.addressee == "node2" else [e]
-    assert world.run(lambda: view.stops_it, ms=60_000)
+    assert world.run(lambda: view.blocks_signing, ms=60_000)
     assert (view.answered, view.liars) == (False, 1), "one liar and node2 could sign still"
     world.hook = lambda e: [e]
     assert world.run(lambda: view.answered, ms=60_000), "it is said again until it is heard"

@@ -19,7 +19,7 @@ from cluster.node.vault import Vault
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject
 from cluster.roster.roster import ClientEntry, Roster, digest
-from cluster.wallets.scheme import KeygenTrouble
+from cluster.wallets.scheme import KeygenError
 from curve import tagged_hash
 
 OTHER = TestIdentity("other client")
@@ -140,7 +140,7 @@ def test_a_key_generation_that_cannot_begin_is_said(monkeypatch: pytest.MonkeyPa
     world = World()
 
     def troubled(*args: object) -> bytes:
-        raise KeygenTrouble("keygen-host-key")
+        raise KeygenError("keygen-host-key")
 
     monkeypatch.setattr(Vault, "keygen_start", troubled)
     view, subject = proposed(world)

@@ -54,7 +54,7 @@ def test_a_person_says_yes_where_the_rescue_is_gathered() -> None:
         rescue.greet("node0", "node1")
     assert rescue.state == "final"
     rescue.receive("ann", ann.tick(world.now, world.entropy()))
-    assert ann.views[rescue.subject.request_id].heard_by_enough
+    assert ann.views[rescue.subject.request_id].is_delivered
 
 
 def test_nobody_elses_yes_rescues_anything() -> None:

@@ -30,7 +30,7 @@ class Trying:
         read = read_once(
             self.wallet, Request(psbt, "", NO_ID, None, ""), world.seats["client"].identity.public
         )
-        trial, step = world.client.try_out(read, world.now, world.entropy())
+        trial, step = world.client.start_trial(read, world.now, world.entropy())
         world.perform("client", step)
         world.run(ms=2_000)
         return trial

@@ -77,7 +77,7 @@ def test_nothing_is_gathered_while_blocks_are_read_again(book: WalletDb) -> None
     chain.mine([chain.tx([OutPoint(b"\x01" * 32, 0)], [(OWN, 5_000)])])
     first = look(book, chain)
     tip = chain.follow()
-    book.forget_above(-1)
+    book.rewind_to(-1)
     events = Events(book, 1)
     events.gather(tip.height)
     assert list(events.after(0)) == first

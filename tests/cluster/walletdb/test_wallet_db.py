@@ -105,7 +105,7 @@ def test_a_coin_lets_further_addresses_be_looked_for_in_the_same_blocks(book: Wa
     chain.mine([chain.tx([], [(own(0, 8), 800)]), chain.tx([], [(own(0, 4), 400)])])
     read(book, chain)
     assert sorted(one.coin.amount_sats for one in book.coins()) == [400, 800]
-    assert book.next_place(0) == 9
+    assert book.next_index(0) == 9
 
 
 def test_a_replaced_payment_and_what_hangs_on_it_are_gone(book: WalletDb) -> None:

@@ -15,7 +15,7 @@ from cluster.node.vault import NoncesGone, Vault
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.musig2 import MUSIG2, Musig2Group, Musig2Share
 from cluster.wallets.outputs import participant_keys
-from cluster.wallets.scheme import Blame, Key, KeygenTrouble, Nonces, Share, Signer
+from cluster.wallets.scheme import Blame, Key, KeygenError, Nonces, Share, Signer
 from cluster.wallets.single import SingleGroup, SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
 from curve import tagged_hash
@@ -188,9 +188,9 @@ def test_nonces_differ_even_if_the_randomness_does_not(monkeypatch: pytest.Monke
 def test_public_nonces_are_two_points() -> None:
     group = Musig2Group({})
     good = bytes.fromhex("02" + "79be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
-    assert group.takes_nonces((good * 2,))
+    assert group.nonces_valid((good * 2,))
     for bad in (b"", good, bytes(66), good + bytes(33), good * 2 + b"\0", good + b"\x02" + b"\xff" * 32):
-        assert not group.takes_nonces((good * 2, bad))
+        assert not group.nonces_valid((good * 2, bad))
 
 
 def test_a_key_of_its_own_signs_one_order_and_only_its_leaf(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -229,7 +229,7 @@ def test_whoever_computed_another_descriptor_is_named_on_both_sides(monkeypatch:
     gathering = MUSIG2.gathering(charter, seen, known)
     assert gathering.message(0) == b"".join(seen)
     for gather in (lambda: MUSIG2.gathering(charter, false, known), lambda: gathering.finish(false)):
-        with pytest.raises(KeygenTrouble) as trouble:
+        with pytest.raises(KeygenError) as trouble:
             gather()
         assert (str(trouble.value), trouble.value.culprits) == ("keygen-descriptor", (1,))
     assert said[0].second(b"".join(seen), bytes(32)) == seen[0]
@@ -241,7 +241,7 @@ def test_whoever_computed_another_descriptor_is_named_on_both_sides(monkeypatch:
             (b"".join(seen) + b"\0", ()),
             (b"".join(false) * 99, ()),
         ):
-            with pytest.raises(KeygenTrouble) as trouble:
+            with pytest.raises(KeygenError) as trouble:
                 answer(message)
             assert str(trouble.value) == "keygen-descriptor-or-coordinator"
             assert trouble.value.culprits == culprits
@@ -255,7 +255,7 @@ def test_the_recovery_data_of_a_musig2_wallet_is_its_descriptor_to_the_message(
     data = wallet.recovery_data
     assert read_wallet(wallet.charter, data, {}) == replace(wallet, acked=frozenset())
     for wrong in (b"", data[:-1], data + b"\n", wallet.public.descriptor(origin=False).encode()):
-        with pytest.raises(KeygenTrouble, match="recovery-data"):
+        with pytest.raises(KeygenError, match="recovery-data"):
             read_wallet(wallet.charter, wrong, {})
 
 
@@ -266,7 +266,7 @@ def test_a_frost_nonce_that_is_no_point_names_its_signer_also_after_it_was_looke
     psbt, group = payment(wallet), wallet.routes[""].group
     tasks = signing_tasks(psbt, read_spend(psbt, wallet.public), wallet.public, None)
     given = {1: unknown_nonce(world), 2: unknown_nonce(world), liar: b"\x02" + b"\xff" * 65}
-    assert [group.takes_nonces((given[i],)) for i in (1, 2)] == [liar != 1, liar != 2]
+    assert [group.nonces_valid((given[i],)) for i in (1, 2)] == [liar != 1, liar != 2]
     with pytest.raises(Blame) as blame:
         group.check([Signer(i, (given[i],)) for i in (1, 2)], {}, tasks)
     assert blame.value.culprits == (liar,)
