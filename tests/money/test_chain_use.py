@@ -122,7 +122,7 @@ def test_the_node_of_a_device_has_a_backend_of_its_own(tmp_path, assent):
         (["host:99999"], "HOST:PORT"),
         (["ftp://host:21"], "HOST:PORT"),
         (["ssl://host"], "ssl://HOST:PORT"),
-        (["http://node.example:8332"], "for all to read"),
+        (["http://node.example:8332"], "expose the RPC password"),
         (["http://me:hunter2@127.0.0.1:8332"], "--password-file"),
         (["ssl://host:1", "--certificate", "ab"], "64 hex digits"),
         (["host:1", "--certificate", "ab" * 32], "ssl://"),
