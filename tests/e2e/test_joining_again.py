@@ -68,7 +68,7 @@ def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
     assert at.end() == 0, at.screen
     run_again(devices, free_port())
     asking = synced_wallet.asks(10_000)
-    asking.see("home: asks")  # its budgets are exhausted
+    asking.see("waiting for home's owner")  # its budgets are exhausted
     request = re.search(r"^request ([0-9a-f]{64})", devices.run("home", "pending").stdout)
     assert request
     at = devices.begin("home", "approve", request[1])
