@@ -43,8 +43,8 @@ function draw() {
   const at = step % frames.length, bits = atob(frames[at]), whole = side + 8;
   place.textContent = at < count ? `Frame ${at + 1} of ${count}` : `Spare frame ${at + 1 - count}`;
   // Whole pixels for each module, or a camera sees uneven ones.
-  const room = Math.min(stage.clientWidth, stage.clientHeight) * devicePixelRatio;
-  code.style.width = `${Math.max(1, Math.floor(room / whole)) * whole / devicePixelRatio}px`;
+  const space = Math.min(stage.clientWidth, stage.clientHeight) * devicePixelRatio;
+  code.style.width = `${Math.max(1, Math.floor(space / whole)) * whole / devicePixelRatio}px`;
   code.width = code.height = whole;
   const pen = code.getContext("2d");
   pen.fillStyle = "#fff";

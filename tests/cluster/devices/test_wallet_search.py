@@ -273,7 +273,7 @@ def test_another_wallet_under_the_id_of_one_that_is_here_is_refused() -> None:
     [(backup, _)] = read = world.shows(search)
     world.takes(read, search)
     other = replace(wallet.charter, name="other")
-    with pytest.raises(BackupError, match="another wallet than other is here under its id"):
+    with pytest.raises(BackupError, match="backup of other conflicts with a stored wallet"):
         lacks(
             world.other.book,
             replace(backup, charter=encode(other)),

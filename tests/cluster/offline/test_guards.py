@@ -66,5 +66,6 @@ def test_a_pool_serves_no_more_after(since):
         world.round_trip(None, "node2", pool=2)
     else:
         world.seats["node2"].anchor, world.keepers["node2"].accepts = Anchored(fault="it is missing"), True
-    with pytest.raises(NonceError, match="does not have the nonce pool"):
+    with pytest.raises(NonceError) as raised:
         world.visit(bundle)
+    assert raised.value.code == "pool-missing"

@@ -207,8 +207,9 @@ def test_a_restored_disk_repeats_no_nonce_and_is_found_out(world):
     assert not first & {kept.pubnonces for kept in world.signed("node2")}
     disk[:] = image
     view = world.asks(label="another")
-    with pytest.raises(StateError, match="rolled back"):
+    with pytest.raises(StateError) as raised:
         world.round_trip(view)
+    assert raised.value.code == "rollback"
     assert not world.signed("node2")
     keeper.accepts = True
     assert world.round_trip(view).outcome is Outcome.FINAL

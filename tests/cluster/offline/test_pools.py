@@ -106,8 +106,9 @@ def test_the_others_burn_it_when_the_paper_is_old_too():
     world.hand_in(world.visit(next(bundles), "node3"))
     world.later(0)
     disk[:], keeper.pools, keeper.paper = before
-    with pytest.raises(StateError, match="rolled back"):
+    with pytest.raises(StateError) as raised:
         world.visit(next(bundles), "node3")
+    assert raised.value.code == "rollback"
     assert not any(keeper.pools.values())
 
 

@@ -20,8 +20,9 @@ def test_of_two_commands_at_once_one_pays(tmp_path: Path) -> None:
     first, second = map(Payments, books)
     assert first.open("pay bob") is second.open("pay bob") is None
     begun = first.begin("pay bob", b"psbt", b"\x01" * 32, [OutPoint(b"\x02" * 32, 0)])
-    with pytest.raises(StateError, match="same time"):
+    with pytest.raises(StateError) as raised:
         second.begin("pay bob", b"other", b"\x03" * 32, [OutPoint(b"\x04" * 32, 0)])
+    assert raised.value.code == "concurrent-payment"
     assert second.open("pay bob") == begun
     for book in books:
         book.close()
