@@ -1,4 +1,4 @@
-"""`assent backup` at a node and at a client that have several wallets: whose copy it shows, and which it takes."""
+"""`assent backup` on a node and a client with several wallets: which backup it exports, and which copies it accepts."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ PARTIES = ("node0", "client")
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
-    """A running node and a client, and their wallets `vault` and `savings`, a leaf of which names `vault`."""
+    """Start a node and a client with the wallets `vault` and `savings`. A leaf of `savings` refers to `vault`."""
     root = tmp_path_factory.mktemp("home")
     with chdir(root):
         made = Home.make(root, "")
@@ -47,7 +47,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
 
 @pytest.fixture
 def told(home: Home, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Gives `assent backup` at a party, and what it printed."""
+    """Return a function that runs `assent backup` on a device and returns its JSON output."""
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
 
     def tell(party: str, *words: str, code: int = 0) -> dict[str, Any]:
@@ -72,13 +72,13 @@ def test_which_of_several_wallets_is_asked_for_by_name(told: Any, party: str) ->
 
 
 def other_charter(exact: bytes) -> bytes:
-    """The same keys with a leaf more: other addresses."""
+    """Add a leaf to a charter, which keeps its keys but changes its addresses."""
     charter = decode(exact, Charter)
     return encode(replace(charter, leaves=(*charter.leaves, LeafPlan("late", "pk", (0,), 1, older=144))))
 
 
 def other_roster(exact: bytes) -> bytes:
-    """A coordinator at another address."""
+    """Change the coordinator's endpoint in a roster."""
     roster = decode(exact, Roster)
     return encode(
         replace(roster, coordinators=(replace(roster.coordinators[0], endpoint="tcp://10.0.0.9:9"),))
@@ -86,7 +86,7 @@ def other_roster(exact: bytes) -> bytes:
 
 
 def altered(part: str, backup: Backup) -> Backup:
-    """A copy in which somebody changed this part, and then made all of it fit."""
+    """Return a self-consistent backup in which one part was altered."""
     if part == "charter":
         return replace(backup, charter=other_charter(backup.charter))
     if part == "roster":
@@ -97,7 +97,7 @@ def altered(part: str, backup: Backup) -> Backup:
 
 @pytest.mark.parametrize("party", PARTIES)
 def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, party: str) -> None:
-    """Also one from the ceremony, which has no acknowledgements yet."""
+    """A copy made during key generation, before any acknowledgements, is also accepted."""
     backup, _ = read_backup(told(party, "show", "--wallet", "savings")["backup"].encode())
     assert len(backup.acks) == 3
     early, copy = replace(backup, acks=()), tmp_path / "copy"
@@ -116,7 +116,7 @@ def test_a_copy_is_whole_only_with_all_that_is_kept(told: Any, tmp_path: Path, p
 def test_a_node_comes_back_with_all_wallets_of_one_print(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The print of `savings`, a leaf of which names `vault`."""
+    """The printed backup of `savings` includes `vault`, because one of its leaves refers to it."""
     printed, seed_phrase = tmp_path / "printed.txt", tmp_path / "sheet"
     printed.write_text("\n".join(told("node0", "show", "--wallet", "savings", "--qr")["qr"]))
     seed_phrase.write_text(" ".join(unseal_seed(home.datadir, b"correct horse").words()))
@@ -151,7 +151,7 @@ def test_a_backup_stands_for_the_file_of_the_roster(
 def test_the_day_of_its_making_comes_back_and_can_be_taken_out(
     home: Home, told: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Without that line the file is one of release 1."""
+    """Without the creation date, the file has the format of release 1."""
     shown = told("node0", "show", "--wallet", "vault")["backup"]
     [line] = [line for line in shown.splitlines() if '"made"' in line]
     day = line.split('"')[3]

@@ -1,4 +1,6 @@
-"""What `assent rescue` makes of a list of coins: which go, which stay and why, and that it asks once."""
+"""`assent rescue` with a list of coins: which are swept, which are left out and why, and that a repeat is one
+request.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
 
 
 def scan(home: Home, file: Path, *coins: tuple[str, int, bool], **more: object) -> None:
-    """As Bitcoin Core 30 prints it: amount, height, whether it was mined."""
+    """Write `scantxoutset` output as Bitcoin Core 30 prints it. Each coin is (amount, height, is coinbase)."""
     script = home.wallet.public.script(WalletPath(0, 0)).hex()
     unspents = [
         {"txid": f"{i:02x}" * 32, "vout": 0, "scriptPubKey": script, "desc": "", "amount": amount}
