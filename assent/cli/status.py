@@ -9,6 +9,7 @@ import click
 from msgspec import Struct
 
 from assent._client.cluster_status import ClusterStatus, NodeHeard, cluster_status
+from assent._client.coordinator import require_coordinator
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.joining.status import awaited
@@ -54,7 +55,7 @@ def status(call: Call) -> None:
         return
     match read_config(datadir).role:
         case "client":
-            with as_client(call, pays=True) as client:
+            with as_client(call, pays=True, before_unlock=require_coordinator) as client:
                 cluster, clock_warning = cluster_status(client)
             _print(call.output, cluster, _client_lines(cluster, clock_warning))
         case "coordinator":
