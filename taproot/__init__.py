@@ -1,7 +1,8 @@
-"""What is being signed: PSBTs, sighashes and the public wallet, over pinned libraries and checked twice.
+"""PSBT validation, sighashes and the watch-only wallet.
 
-A PSBT becomes a `Spend` and its `SigningTask`s, or a typed refusal; signatures become a verified transaction.
-This package knows no policy, no shares and no network, and it is the only one that touches btclib and wally.
+A PSBT is parsed into a `Spend` and its `SigningTask`s, or refused with a code. Signatures are assembled into a
+verified transaction. Parsing and hashing are done twice, by independent code that must agree. This package has
+no access to policy, key shares or the network, and is the only one that uses btclib and wally.
 """
 
 from importlib import import_module

@@ -1,14 +1,14 @@
-"""The proof that the library's curve arithmetic runs in C, to be asked once at start.
+"""Start-up check that btclib does its curve arithmetic in C.
 
-btclib falls back to pure Python, silently and a thousand times slower, if its bindings are absent or refused by the
-environment variable ECC_NO_LIBSECP256K1. A signer must refuse to start instead.
+btclib silently falls back to pure Python, a thousand times slower, if its bindings are missing or disabled by
+the environment variable ECC_NO_LIBSECP256K1. A signer must refuse to start instead.
 """
 
 import wallycore
 
 
 class BackendMissing(RuntimeError):
-    """The C back end is not in use; the text says what to install."""
+    """The C backend is not in use. The message says what to install."""
 
 
 def require_c_backend() -> None:
@@ -20,7 +20,7 @@ def require_c_backend() -> None:
         BackendMissing: the bindings are absent, refused by the environment, or give a wrong answer; or wally
             cannot compute with secp256k1.
     """
-    # What reads PSBTs is loaded now, so that no request waits for it.
+    # Import the PSBT parser now, so that the first request does not pay for it.
     from btclib_wallet import psbt as _psbt  # noqa: F401
     from ecc import curves
 

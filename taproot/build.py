@@ -1,6 +1,6 @@
-"""Makes PSBTs to be signed: what a client, the demo and the tests need, with the BIP 371 fields filled in.
+"""Builds unsigned PSBTs with their BIP 371 fields, for clients, the demo and the tests.
 
-A node trusts none of this: it reads every PSBT through `read_spend`, no matter who built it.
+A node does not trust this code: it validates every PSBT with `read_spend`, regardless of who built it.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ if TYPE_CHECKING:
     from btclib_wallet.psbt import PsbtIn, PsbtOut
 
 DUST_SATS = 330
-"""What Bitcoin Core calls dust for a Taproot output: less than this is not relayed."""
+"""Bitcoin Core's dust threshold for a Taproot output. Smaller outputs are not relayed."""
 
 REPLACEABLE = 0xFFFFFFFD
 
 _TAP_DERIVATION = b"\x16"
-"""The type of an input's field that names keys and where they are derived (BIP 371)."""
+"""The key type of PSBT_IN_TAP_BIP32_DERIVATION (BIP 371)."""
 
 
 class Coin(Struct, frozen=True):
-    """A coin of the wallet that can be spent.
+    """A spendable UTXO of the wallet.
 
-    `previous_tx` is the raw transaction that made it. Taproot needs it not, but with it in the PSBT a wrong amount
-    is noticed before signing and not only by the network.
+    `previous_tx` is the raw transaction that created it. Taproot does not need it, but including it in the PSBT
+    exposes a wrong amount before signing rather than at broadcast.
     """
 
     outpoint: OutPoint
@@ -46,19 +46,19 @@ class Coin(Struct, frozen=True):
 
 
 class Payment(Struct, frozen=True):
-    """An amount to an output script."""
+    """An output to create: a scriptPubKey and an amount."""
 
     script: bytes
     amount_sats: int
 
     @classmethod
     def to_address(cls, address: str, amount_sats: int, network: Network) -> Payment:
-        """Pay an address. Raises ValueError for an address of another network."""
+        """Return a payment to `address`. Raise ValueError if the address is invalid or for another network."""
         return cls(address_to_script(address, network), amount_sats)
 
 
 def least_sats(script: bytes) -> int:
-    """What Bitcoin Core calls dust for any output: less than it costs to make and to spend it, at 3 sat/vB."""
+    """Return Bitcoin Core's dust threshold for `script`: the cost of creating and spending the output at 3 sat/vB."""
     is_witness = (
         len(script) >= 4 and (script[0] == 0 or 0x51 <= script[0] <= 0x60) and script[1] == len(script) - 2
     )
@@ -78,25 +78,27 @@ def build_psbt(
     tx_version: int = 2,
     sighash_type: Literal[0, 1] | None = None,
 ) -> bytes:
-    """A PSBT that spends these coins to these payments; what is left over goes to `change`, as the last output.
+    """Return a PSBT that spends `coins` to `payments`, with any remainder sent to `change` as the last output.
 
     Args:
         psbt_version: 0 (BIP 174) or 2 (BIP 370).
-        sighash_type: None leaves the field out, which means SIGHASH_DEFAULT.
+        sighash_type: None omits the field, which means SIGHASH_DEFAULT.
 
     Raises:
-        ValueError: coins and payments do not add up, something is left over and there is no change path, the
-            change would be dust, or a coin's previous transaction does not fit it.
+        ValueError: the coins do not cover the payments and fee, there is a remainder but no change path, the
+        change would be dust, or a coin does not match its previous transaction.
     """
     from btclib_wallet.psbt import Psbt, PsbtOut
 
-    left_sats = sum(coin.amount_sats for coin in coins) - sum(pay.amount_sats for pay in payments) - fee_sats
-    _check_amounts(left_sats, change, [*(p.amount_sats for p in payments), fee_sats])
+    change_sats = (
+        sum(coin.amount_sats for coin in coins) - sum(pay.amount_sats for pay in payments) - fee_sats
+    )
+    _check_amounts(change_sats, change, [*(p.amount_sats for p in payments), fee_sats])
     if psbt_version not in (0, 2):
-        raise ValueError("a PSBT has version 0 or 2")
+        raise ValueError("the PSBT version must be 0 or 2")
     outputs = [PsbtOut(amount=pay.amount_sats, script_pub_key=pay.script) for pay in payments]
-    if left_sats and change is not None:
-        outputs.append(_own_output(wallet, change, left_sats))
+    if change_sats and change is not None:
+        outputs.append(_own_output(wallet, change, change_sats))
     psbt = Psbt(
         tx_version,
         [_own_input(wallet, coin, sequence, sighash_type) for coin in coins],
@@ -112,7 +114,11 @@ def build_psbt(
 def build_refund(
     wallet: PublicWallet, swap: Swap, locked: Mapping[OutPoint, int], to: WalletPath, rate_kvb: int
 ) -> bytes:
-    """A PSBT that takes these coins (with their amounts) out of a swap; ValueError when the fee leaves only dust."""
+    """Return a PSBT that refunds a swap's `locked` UTXOs (outpoint to amount) to the wallet's address at `to`.
+
+    Raises:
+        ValueError: only dust would remain after the fee.
+    """
     from btclib.tx import TxOut
     from btclib_wallet.psbt import Psbt, PsbtIn
 
@@ -120,11 +126,11 @@ def build_refund(
     inputs = [
         PsbtIn(
             witness_utxo=TxOut(sats, script),
-            previous_tx_id=point.txid[::-1],
-            output_index=point.vout,
+            previous_tx_id=outpoint.txid[::-1],
+            output_index=outpoint.vout,
             sequence=REPLACEABLE,
         )
-        for point, sats in sorted(locked.items())
+        for outpoint, sats in sorted(locked.items())
     ]
 
     def paying(sats: int) -> bytes:
@@ -134,56 +140,58 @@ def build_refund(
         )
 
     vsize = read_spend(paying(total), wallet, next_receive=to.index, next_change=to.index).signed_vsize
-    left_sats = total - (vsize * rate_kvb + 999) // 1000
-    if left_sats < DUST_SATS:
-        raise ValueError(f"{total} sat are locked, and at this rate the fee would take them")
-    return paying(left_sats)
+    refund_sats = total - (vsize * rate_kvb + 999) // 1000
+    if refund_sats < DUST_SATS:
+        raise ValueError(f"the {total} sat locked in the swap do not cover the refund's fee at this fee rate")
+    return paying(refund_sats)
 
 
 def name_places(
     psbt: bytes, wallet: PublicWallet, *, next_receive: int = 0, next_change: int = 0, further: int = 0
 ) -> tuple[bytes, int]:
-    """Write into a PSBT where the wallet derives each coin that has no such field; nodes look only so far themselves.
+    """Add the wallet's derivation path to each input that lacks one, since nodes search only a limited range.
 
     Args:
-        further: search so many more addresses, which takes seconds for thousands.
+        further: number of addresses to search beyond the gap limit. Thousands take seconds.
 
     Returns:
-        The PSBT, unchanged where nothing is to be added; and of how many coins the place was not found.
+        The PSBT (unchanged if nothing was added) and the number of inputs whose path was not found.
 
     Raises:
-        PsbtRefused: it cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     if all(any(key[:1] == _TAP_DERIVATION for key in fields) for fields in read_frame(psbt).inputs):
         return psbt, 0
     document = read_document(psbt, TAPROOT_SIGNATURES).psbt
-    known = {"next_receive": next_receive, "next_change": next_change}
-    silent = [one for one in document.inputs if not one.taproot_hd_key_paths]
-    scripts = [bytes(one.witness_utxo.script_pub_key.script) for one in silent if one.witness_utxo]
-    places = {script: wallet.find(script, **known) for script in scripts}
-    lacking = [script for script, place in places.items() if place is None]
-    if lacking and further:
-        places |= wallet.locate(
-            lacking, max(wallet.gap_end(branch, **known) for branch in BRANCHES) + further
+    next_indexes = {"next_receive": next_receive, "next_change": next_change}
+    unlabelled = [psbt_in for psbt_in in document.inputs if not psbt_in.taproot_hd_key_paths]
+    scripts = [
+        bytes(psbt_in.witness_utxo.script_pub_key.script) for psbt_in in unlabelled if psbt_in.witness_utxo
+    ]
+    paths = {script: wallet.find(script, **next_indexes) for script in scripts}
+    unknown = [script for script, path in paths.items() if path is None]
+    if unknown and further:
+        paths |= wallet.locate(
+            unknown, max(wallet.gap_end(branch, **next_indexes) for branch in BRANCHES) + further
         )
-    for one, script in zip(silent, scripts, strict=True):
-        place = places[script]
-        if place is not None:
-            one.taproot_hd_key_paths = cast(Any, _derivation(wallet, place))
-    missing = sum(places[script] is None for script in scripts)
-    named = len(scripts) > missing
-    return bytes(document.serialize(check_validity=False)) if named else psbt, missing
+    for psbt_in, script in zip(unlabelled, scripts, strict=True):
+        path = paths[script]
+        if path is not None:
+            psbt_in.taproot_hd_key_paths = cast(Any, _derivation(wallet, path))
+    missing = sum(paths[script] is None for script in scripts)
+    is_changed = len(scripts) > missing
+    return bytes(document.serialize(check_validity=False)) if is_changed else psbt, missing
 
 
-def _check_amounts(left_sats: int, change: WalletPath | None, amounts: list[int]) -> None:
+def _check_amounts(change_sats: int, change: WalletPath | None, amounts: list[int]) -> None:
     if any(not 0 <= amount <= MAX_MONEY_SATS for amount in amounts):
         raise ValueError("an amount is out of range")
-    if left_sats < 0:
-        raise ValueError(f"the coins are {-left_sats} sat short of payments and fee")
-    if left_sats and change is None:
-        raise ValueError(f"{left_sats} sat are left over and there is no change address")
-    if 0 < left_sats < DUST_SATS:
-        raise ValueError(f"the change of {left_sats} sat would be dust: add it to the fee")
+    if change_sats < 0:
+        raise ValueError(f"the coins are {-change_sats} sat short of payments and fee")
+    if change_sats and change is None:
+        raise ValueError(f"{change_sats} sat are left over and there is no change address")
+    if 0 < change_sats < DUST_SATS:
+        raise ValueError(f"the change of {change_sats} sat would be dust: add it to the fee")
 
 
 def _own_input(wallet: PublicWallet, coin: Coin, sequence: int, sighash_type: Literal[0, 1] | None) -> PsbtIn:

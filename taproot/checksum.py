@@ -1,4 +1,4 @@
-"""The checksum at the end of an output descriptor (BIP 380)."""
+"""Output descriptor checksums (BIP 380)."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ _GENERATOR = (0xF5DEE51989, 0xA9FDCA3312, 0x1BAB10E32D, 0x3706B1677A, 0x644D626F
 
 
 def with_checksum(text: str) -> str:
-    """A descriptor with its checksum. Raises ValueError for a character that none has."""
-    places = [_INPUT.index(letter) for letter in text]
+    """Return the descriptor with its checksum appended. Raise ValueError if it has an invalid character."""
+    positions = [_INPUT.index(char) for char in text]
     symbols: list[int] = []
-    for start in range(0, len(places), 3):
-        group = places[start : start + 3]
-        symbols += [place & 31 for place in group]
+    for start in range(0, len(positions), 3):
+        group = positions[start : start + 3]
+        symbols += [position & 31 for position in group]
         high = 0
-        for place in group:
-            high = 3 * high + (place >> 5)
+        for position in group:
+            high = 3 * high + (position >> 5)
         symbols.append(high)
     checksum = 1
     for symbol in (*symbols, *bytes(8)):

@@ -1,4 +1,4 @@
-"""Which coins pay, and what is left for the fee and for change, so that no quorum signs below the asked rate."""
+"""Coin selection, fees and change, sized so that the fee rate is met whichever quorum signs."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from taproot.spend import SIGHASH_DEFAULT, WalletPath
 from taproot.wallet import PublicWallet
 from taproot.weights import leaf_witnesses, most_witnesses
 
-_LATER_KVB = 10_000
-"""What a coin will cost to spend some day (sat/kvB): the selection weighs it against today's rate."""
+_LONG_TERM_RATE_KVB = 10_000
+"""The long-term fee rate (sat/kvB) that coin selection weighs against the current rate."""
 
-_LOOKED_AT = 2_000
-"""Among more coins than this those nearest to the payment are looked at, and the largest."""
+_CANDIDATE_LIMIT = 2_000
+"""The maximum number of candidate coins. Beyond it, only the largest and those closest to the amount are used."""
 
 _INPUT_BYTES = 41
 
 
 class NotEnough(ValueError):
-    """The coins do not pay for this."""
+    """The coins do not cover the payments and the fee."""
 
     def __init__(self, missing_sats: int) -> None:
         super().__init__(f"{missing_sats} sat are missing")
@@ -31,7 +31,7 @@ class NotEnough(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """A transaction as it will be asked for. `vsize` is the most that it has, whichever quorum signs."""
+    """An unsigned transaction, ready to submit for signing. `vsize` is its maximum size over all quorums."""
 
     psbt: bytes
     coins: tuple[Coin, ...]
@@ -42,87 +42,95 @@ class Draft:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What a payment costs: its rate (sat/kvB), where change goes, and by which recovery leaf it is spent, if any."""
+    """The parameters of a transaction: fee rate (sat/kvB), change path, and the recovery leaf to spend by, if any."""
 
     wallet: PublicWallet
     rate_kvb: int
     change: WalletPath
     leaf: Leaf | None = None
     locktime: int = 0
-    """For the ordinary way; a leaf has its own."""
+    """The nLockTime of a normal spend. A recovery leaf sets its own."""
 
     @property
     def witness_bytes(self) -> int:
-        """The most that one input's witness has, no matter who signs."""
+        """The maximum witness size of one input, whichever quorum signs."""
         if self.leaf is not None:
             return sum(leaf_witnesses(self.wallet.leaf_at(WalletPath(0, 0), self.leaf), [SIGHASH_DEFAULT]))
         return sum(most_witnesses(self.wallet, [SIGHASH_DEFAULT]))
 
     def vsize(self, inputs: int, scripts: Sequence[bytes]) -> int:
-        """The most that the signed transaction has."""
-        outputs = sum(8 + _varint(len(script)) + len(script) for script in scripts)
-        base = 8 + _varint(inputs) + _varint(len(scripts)) + _INPUT_BYTES * inputs + outputs
+        """Return the maximum signed vsize of a transaction with `inputs` inputs and these output scripts."""
+        outputs = sum(8 + _varint_size(len(script)) + len(script) for script in scripts)
+        base = 8 + _varint_size(inputs) + _varint_size(len(scripts)) + _INPUT_BYTES * inputs + outputs
         return (4 * base + 2 + self.witness_bytes * inputs + 3) // 4
 
     def fee(self, inputs: int, scripts: Sequence[bytes]) -> int:
-        """What that costs."""
+        """Return the fee in sats for a transaction with `inputs` inputs and these output scripts."""
         return -(-self.vsize(inputs, scripts) * self.rate_kvb // 1000)
 
     def worth(self, coins: Sequence[Coin]) -> list[Coin]:
-        """Those that bring more than it costs to spend them."""
+        """Return the coins whose amount exceeds the fee for spending them."""
         cost = self.fee(2, []) - self.fee(1, [])
-        return [one for one in coins if one.amount_sats > cost]
+        return [coin for coin in coins if coin.amount_sats > cost]
 
 
 def pay(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Draft:
-    """Choose among these coins. It draws at random: write the PSBT down before anybody is asked to sign.
+    """Select coins for `payments` and return the draft.
+
+    Selection is randomised, so store the PSBT before requesting any signature.
 
     Raises:
-        NotEnough: all of them together do not pay for it.
+        NotEnough: all the coins together do not cover the payments and the fee.
     """
-    chosen = _chosen(terms, _near(coins, sum(one.amount_sats for one in payments)), payments)
+    chosen = _select(terms, _candidates(coins, sum(payment.amount_sats for payment in payments)), payments)
     return spend(terms, chosen, payments)
 
 
 def spend(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Draft:
-    """Exactly these coins; NotEnough when they do not pay for it."""
-    scripts = [one.script for one in payments]
-    left = sum(one.amount_sats for one in coins) - sum(one.amount_sats for one in payments)
+    """Return a draft that spends exactly `coins`. Raise NotEnough if they do not cover the payments and the fee."""
+    scripts = [item.script for item in payments]
+    surplus_sats = sum(item.amount_sats for item in coins) - sum(item.amount_sats for item in payments)
     fee = terms.fee(len(coins), scripts)
-    if left < fee:
-        raise NotEnough(fee - left)
-    own = terms.wallet.script(terms.change)
-    with_change = terms.fee(len(coins), [*scripts, own])
-    has_change = left - with_change >= DUST_SATS
-    return _draft(terms, coins, payments, with_change if has_change else left, has_change=has_change)
+    if surplus_sats < fee:
+        raise NotEnough(fee - surplus_sats)
+    change_script = terms.wallet.script(terms.change)
+    fee_with_change = terms.fee(len(coins), [*scripts, change_script])
+    has_change = surplus_sats - fee_with_change >= DUST_SATS
+    return _draft(
+        terms, coins, payments, fee_with_change if has_change else surplus_sats, has_change=has_change
+    )
 
 
 def spend_with(
     terms: Terms, coins: Sequence[Coin], spare: Sequence[Coin], payments: Sequence[Payment]
 ) -> Draft:
-    """These coins, and of the spare ones the largest as far as it takes them; NotEnough when all do not pay for it."""
-    taken, left = list(coins), sorted(terms.worth(spare), key=lambda one: one.amount_sats)
+    """Return a draft that spends `coins`, adding `spare` coins as needed, largest first.
+
+    Raises:
+        NotEnough: the payments and the fee cannot be covered.
+    """
+    selected, remaining = list(coins), sorted(terms.worth(spare), key=lambda coin: coin.amount_sats)
     while True:
         try:
-            return spend(terms, taken, payments)
+            return spend(terms, selected, payments)
         except NotEnough:
-            if not left or len(taken) >= MAX_INPUTS:
+            if not remaining or len(selected) >= MAX_INPUTS:
                 raise
-            taken.append(left.pop())
+            selected.append(remaining.pop())
 
 
 def send_all(terms: Terms, coins: Sequence[Coin], script: bytes) -> Draft:
-    """All that these coins hold, without change; NotEnough when the fee leaves nothing worth sending."""
-    fee, held = terms.fee(len(coins), [script]), sum(one.amount_sats for one in coins)
-    if held - fee < DUST_SATS:
-        raise NotEnough(DUST_SATS + fee - held)
-    return _draft(terms, coins, [Payment(script, held - fee)], fee, has_change=False)
+    """Return a draft that sweeps `coins` to `script`. Raise NotEnough if only dust remains after the fee."""
+    fee, total_sats = terms.fee(len(coins), [script]), sum(coin.amount_sats for coin in coins)
+    if total_sats - fee < DUST_SATS:
+        raise NotEnough(DUST_SATS + fee - total_sats)
+    return _draft(terms, coins, [Payment(script, total_sats - fee)], fee, has_change=False)
 
 
 def _draft(
     terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment], fee: int, *, has_change: bool
 ) -> Draft:
-    own = [terms.wallet.script(terms.change)] if has_change else []
+    change_scripts = [terms.wallet.script(terms.change)] if has_change else []
     leaf = terms.leaf
     psbt = build_psbt(
         terms.wallet,
@@ -133,22 +141,26 @@ def _draft(
         locktime=terms.locktime if leaf is None else leaf.after,
         sequence=REPLACEABLE if leaf is None or not leaf.older else leaf.older,
     )
-    change = sum(one.amount_sats for one in coins) - sum(one.amount_sats for one in payments) - fee
+    change = sum(item.amount_sats for item in coins) - sum(item.amount_sats for item in payments) - fee
     return Draft(
-        psbt, tuple(coins), fee, change, terms.vsize(len(coins), [*(one.script for one in payments), *own])
+        psbt,
+        tuple(coins),
+        fee,
+        change,
+        terms.vsize(len(coins), [*(item.script for item in payments), *change_scripts]),
     )
 
 
-def _near(coins: Sequence[Coin], wanted_sats: int) -> Sequence[Coin]:
-    """All of them, or those that most likely pay this best."""
-    if len(coins) <= _LOOKED_AT:
+def _candidates(coins: Sequence[Coin], wanted_sats: int) -> Sequence[Coin]:
+    """Return at most `_CANDIDATE_LIMIT` coins, preferring the largest and those closest to `wanted_sats`."""
+    if len(coins) <= _CANDIDATE_LIMIT:
         return coins
-    near = sorted(coins, key=lambda one: abs(one.amount_sats - wanted_sats))[: _LOOKED_AT // 2]
-    largest = sorted(coins, key=lambda one: -one.amount_sats)[: _LOOKED_AT // 2]
+    near = sorted(coins, key=lambda coin: abs(coin.amount_sats - wanted_sats))[: _CANDIDATE_LIMIT // 2]
+    largest = sorted(coins, key=lambda coin: -coin.amount_sats)[: _CANDIDATE_LIMIT // 2]
     return list(dict.fromkeys([*near, *largest]))
 
 
-def _chosen(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
+def _select(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
     from btclib.exceptions import BTClibException
     from btclib.fee import FeeRate
     from btclib.tx import OutPoint as LibOutPoint
@@ -156,39 +168,41 @@ def _chosen(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) ->
     from btclib_wallet.coin_selection import Candidate, select_coins
 
     weight = 4 * _INPUT_BYTES + terms.witness_bytes
-    by_point = {LibOutPoint(one.outpoint.txid[::-1], one.outpoint.vout): one for one in coins}
-    own = terms.wallet.script(terms.change)
+    by_point = {LibOutPoint(item.outpoint.txid[::-1], item.outpoint.vout): item for item in coins}
+    change_script = terms.wallet.script(terms.change)
     pool = [
-        Candidate(point, TxOut(one.amount_sats, own, check_validity=False), weight, check_validity=False)
-        for point, one in by_point.items()
+        Candidate(
+            point, TxOut(item.amount_sats, change_script, check_validity=False), weight, check_validity=False
+        )
+        for point, item in by_point.items()
     ]
     try:
-        found = select_coins(
+        selection = select_coins(
             pool,
-            [TxOut(one.amount_sats, one.script) for one in payments],
+            [TxOut(item.amount_sats, item.script) for item in payments],
             FeeRate(sats_per_kvbyte=terms.rate_kvb),
-            FeeRate(sats_per_kvbyte=_LATER_KVB),
-            own,
+            FeeRate(sats_per_kvbyte=_LONG_TERM_RATE_KVB),
+            change_script,
             weight,
         )
     except BTClibException:
-        return _largest(terms, coins, payments)
-    chosen = [by_point[one.outpoint] for one in found.selected]
-    return chosen if len(chosen) <= MAX_INPUTS else _largest(terms, coins, payments)
+        return _largest_first(terms, coins, payments)
+    chosen = [by_point[item.outpoint] for item in selection.selected]
+    return chosen if len(chosen) <= MAX_INPUTS else _largest_first(terms, coins, payments)
 
 
-def _largest(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
-    """As few coins as can pay; else all that are worth their fee."""
-    taken: list[Coin] = []
-    scripts = [one.script for one in payments]
-    left = -sum(one.amount_sats for one in payments)
-    for coin in sorted(terms.worth(coins), key=lambda one: -one.amount_sats)[:MAX_INPUTS]:
-        if left >= terms.fee(len(taken), scripts):
+def _largest_first(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
+    """Return the fewest coins that cover the payments and fee, or all economical coins if none suffice."""
+    selected: list[Coin] = []
+    scripts = [item.script for item in payments]
+    surplus_sats = -sum(item.amount_sats for item in payments)
+    for coin in sorted(terms.worth(coins), key=lambda item: -item.amount_sats)[:MAX_INPUTS]:
+        if surplus_sats >= terms.fee(len(selected), scripts):
             break
-        taken.append(coin)
-        left += coin.amount_sats
-    return taken
+        selected.append(coin)
+        surplus_sats += coin.amount_sats
+    return selected
 
 
-def _varint(number: int) -> int:
+def _varint_size(number: int) -> int:
     return 1 if number < 0xFD else 3

@@ -1,8 +1,8 @@
-"""PSBT fields for those who sign with us and are not nodes: BIP 371's script paths, BIP 373's MuSig2 rounds.
+"""PSBT fields for external cosigners: script paths (BIP 371) and MuSig2 rounds (BIP 373).
 
-Nonces and partial signatures are filed, as Bitcoin Core does, under the key that is signed with: the aggregate after
-derivation and TapTweak, or as it stands in the leaf; the list of participants is filed under the aggregate
-itself. What another program wrote and this one does not know is kept.
+As in Bitcoin Core, nonces and partial signatures are indexed by the signing key: the aggregate key after
+derivation and TapTweak, or the key as it appears in the leaf. The participant list is indexed by the underived
+aggregate key. Unknown fields written by other programs are preserved.
 """
 
 from __future__ import annotations
@@ -26,22 +26,22 @@ if TYPE_CHECKING:
     from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
 
 MAX_MUSIG2_FIELDS = 512
-"""The most nonces, or partial signatures, that one input may carry: eight for each quorum of the largest tree."""
+"""The maximum number of nonces, or of partial signatures, per input: eight per quorum of the largest tree."""
 
 Way = tuple[WalletKey, Leaf | None]
-"""An aggregate key: the wallet's on the key path, or a leaf's only one."""
+"""A spending path: an aggregate key, and the single-key leaf that holds it (None for the key path)."""
 
 _PUBNONCE_BYTES, _PSIG_BYTES = 66, 32
 _GROUP_ORDER = 0xFFFFFFFF_FFFFFFFF_FFFFFFFF_FFFFFFFE_BAAEDCE6_AF48A03B_BFD25E8C_D0364141
 
 
 class Contribution(Struct, frozen=True):
-    """What one participant of an aggregate gave to a PSBT: per input a nonce and a partial signature, or none at all.
+    """One MuSig2 participant's public nonces and partial signatures in a PSBT, one of each per input.
 
     Attributes:
         public_key: the participant's own key, 33 bytes.
-        pubnonces: 66 bytes each; empty if it gave none.
-        psigs: 32 bytes each; empty if it gave none.
+        pubnonces: 66 bytes each, or empty if it has provided none.
+        psigs: 32 bytes each, or empty if it has provided none.
     """
 
     public_key: bytes
@@ -50,34 +50,34 @@ class Contribution(Struct, frozen=True):
 
 
 def fill(psbt: bytes, wallet: PublicWallet, spend: Spend, leaf: Leaf | None = None) -> bytes:
-    """Write what a participant needs to sign this spend: the updater of BIP 371 and BIP 373.
+    """Return the PSBT with the fields that a cosigner needs (the Updater role of BIP 371 and BIP 373).
 
     Args:
-        psbt: the bytes that `spend` was read from.
-        leaf: the registered leaf by which it is to be signed; None for the key path.
+        psbt: the bytes that `spend` was parsed from.
+        leaf: the registered leaf to spend by, or None for the key path.
 
     Raises:
-        PsbtRefused: the PSBT cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     document = _parse(psbt)
-    for one, coin in zip(document.inputs, spend.inputs, strict=True):
+    for psbt_in, coin in zip(document.inputs, spend.inputs, strict=True):
         path = _path(coin)
-        one.taproot_internal_key = wallet.internal_key(path)
-        one.taproot_merkle_root = wallet.merkle_root(path)
+        psbt_in.taproot_internal_key = wallet.internal_key(path)
+        psbt_in.taproot_merkle_root = wallet.merkle_root(path)
         keys = wallet.key if leaf is None else None
         if leaf is not None:
-            found = wallet.leaf_at(path, leaf)
-            one.taproot_leaf_scripts = {found.control_block: (found.script, LEAF_VERSION)}
+            tap_leaf = wallet.leaf_at(path, leaf)
+            psbt_in.taproot_leaf_scripts = {tap_leaf.control_block: (tap_leaf.script, LEAF_VERSION)}
         chosen = (keys,) if keys is not None else leaf.keys if leaf is not None else ()
         hashes = [] if leaf is None else [wallet.leaf_at(path, leaf).hash]
         for key in chosen:
-            one.taproot_hd_key_paths |= _derivations(key, path, hashes)
+            psbt_in.taproot_hd_key_paths |= _derivations(key, path, hashes)
             if key.participants:
-                one.musig2_participant_pub_keys[key.key.public_key] = _participants(key)
-    for out, output in zip(document.outputs, spend.outputs, strict=True):
+                psbt_in.musig2_participant_pub_keys[key.key.public_key] = _participants(key)
+    for psbt_out, output in zip(document.outputs, spend.outputs, strict=True):
         if output.path is not None:
-            _fill_output(out, wallet, output.path)
-    return _written(document)
+            _fill_output(psbt_out, wallet, output.path)
+    return _serialize(document)
 
 
 def _fill_output(out: PsbtOut, wallet: PublicWallet, path: WalletPath) -> None:
@@ -86,7 +86,7 @@ def _fill_output(out: PsbtOut, wallet: PublicWallet, path: WalletPath) -> None:
     if wallet.key.participants:
         out.musig2_participant_pub_keys[wallet.key.key.public_key] = _participants(wallet.key)
     if wallet.leaves:
-        # Depth first, as BIP 371 has it; the depth of a leaf is how many hashes its control block holds.
+        # BIP 371 lists leaves depth first. A leaf's depth is the number of hashes in its control block.
         out.taproot_tree = [
             ((len(leaf.control_block) - 33) // 32, LEAF_VERSION, leaf.script)
             for leaf in wallet.leaves_at(path)
@@ -100,123 +100,134 @@ def _participants(key: WalletKey) -> list[bytes]:
 def _derivations(
     key: WalletKey, path: WalletPath, hashes: list[bytes]
 ) -> dict[bytes, tuple[list[bytes], BIP32KeyOrigin]]:
-    """TAP_BIP32_DERIVATION of a key at an address, and of each participant of an aggregate."""
+    """Return the TAP_BIP32_DERIVATION entries for `key` at `path`, and for its participants if it is an aggregate."""
     from btclib_wallet.bip32 import BIP32KeyOrigin
 
     fingerprint, prefix = key.key.origin
     child = key.child(path)[0].xonly()
-    found = {child: (list(hashes), BIP32KeyOrigin(fingerprint, [*prefix, *key.steps(path)]))}
+    derivations = {child: (list(hashes), BIP32KeyOrigin(fingerprint, [*prefix, *key.steps(path)]))}
     for participant in key.participants:
         origin = BIP32KeyOrigin(participant.origin[0], list(participant.origin[1]))
-        found[participant.public_key[1:]] = (list(hashes), origin)
-    return found
+        derivations[participant.public_key[1:]] = (list(hashes), origin)
+    return derivations
 
 
 def signing_key(key: WalletKey, path: WalletPath, wallet: PublicWallet, leaf: Leaf | None) -> bytes:
-    """The key (33 bytes) under which BIP 373's nonces and partial signatures are filed at an address."""
+    """Return the key (33 bytes) that indexes BIP 373 nonces and partial signatures at `path`."""
     return wallet.tweaked(path).plain() if leaf is None else key.child(path)[0].to_bytes()
 
 
 def read_contributions(
     psbt: bytes, wallet: PublicWallet, spend: Spend, key: WalletKey, leaf: Leaf | None
 ) -> tuple[Contribution, ...]:
-    """What participants of an aggregate key gave so far, in the order of the key; the others are left out.
+    """Return the contributions to an aggregate key that the PSBT holds, in participant order.
 
-    Fields of other aggregates and leaves are not looked at.
+    Participants that have contributed nothing are omitted. Fields of other aggregates and leaves are ignored.
 
     Args:
-        key: the aggregate: the wallet's on the key path, or a leaf's only key.
+        key: the aggregate key, either the wallet's key-path key or the only key of `leaf`.
 
     Raises:
-        PsbtRefused: "musig2-fields": given for some inputs only, of a wrong size, a partial signature without its
-            nonce, another list of participants, or far too many fields.
+        PsbtRefused: "musig2-fields", if fields cover only some inputs, have the wrong size or are too many, a
+        partial signature lacks its nonce, or the participant list is not the wallet's.
     """
-    [found] = read_ways(psbt, wallet, spend, [(key, leaf)])
-    return found
+    [contributions] = read_ways(psbt, wallet, spend, [(key, leaf)])
+    return contributions
 
 
 def read_ways(
     psbt: bytes, wallet: PublicWallet, spend: Spend, ways: Sequence[Way]
 ) -> tuple[tuple[Contribution, ...], ...]:
-    """As `read_contributions`, for several aggregate keys at once: the PSBT is parsed once. Raises as there."""
+    """Return the result of `read_contributions` for each spending path in `ways`, parsing the PSBT only once."""
     document = _parse(psbt)
     if len(document.inputs) != len(spend.inputs):
-        raise PsbtRefused("musig2-fields", "psbt", "it has not the inputs of that spend")
-    for index, one in enumerate(document.inputs):
-        if max(len(one.musig2_pub_nonces), len(one.musig2_partial_sigs)) > MAX_MUSIG2_FIELDS:
+        raise PsbtRefused("musig2-fields", "psbt", "its inputs do not match the spend")
+    for index, psbt_in in enumerate(document.inputs):
+        if max(len(psbt_in.musig2_pub_nonces), len(psbt_in.musig2_partial_sigs)) > MAX_MUSIG2_FIELDS:
             raise PsbtRefused("musig2-fields", f"input {index}", "it carries far too many MuSig2 fields")
-    given = {way: _Round() for way in dict.fromkeys(ways) if _is_given(document, wallet, spend, way)}
-    # All ways of one input before the next input: what is derived of an address serves them all.
-    for index, (one, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
-        for way, found in given.items():
-            _take(one, index, way[0], _suffix(wallet, coin, *way), found)
-    return tuple(_read_round(way[0], given[way], len(spend.inputs)) if way in given else () for way in ways)
+    rounds = {
+        way: _Round() for way in dict.fromkeys(ways) if _has_contributions(document, wallet, spend, way)
+    }
+    # Loop over inputs first, so that all spending paths share the cached derivation of each address.
+    for index, (psbt_in, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
+        for way, collected in rounds.items():
+            _collect(psbt_in, index, way[0], _suffix(wallet, coin, *way), collected)
+    return tuple(_read_round(way[0], rounds[way], len(spend.inputs)) if way in rounds else () for way in ways)
 
 
-def _is_given(document: Psbt, wallet: PublicWallet, spend: Spend, way: Way) -> bool:
-    """Whether anybody gave anything to an aggregate: looked for where all of it must be, in the first input.
+def _has_contributions(document: Psbt, wallet: PublicWallet, spend: Spend, way: Way) -> bool:
+    """Return True if the first input has a nonce or partial signature for this aggregate key.
 
-    A list of participants alone is none: Bitcoin Core writes those of every aggregate of the descriptor.
+    A contribution must cover every input, so checking the first is enough. A participant list alone does not
+    count, because Bitcoin Core writes one for every aggregate in the descriptor.
     """
-    one, suffix = document.inputs[0], _suffix(wallet, spend.inputs[0], *way)
-    filed = {*one.musig2_pub_nonces, *one.musig2_partial_sigs}
-    return any(participant + suffix in filed for participant in _participants(way[0]))
+    first_input, suffix = document.inputs[0], _suffix(wallet, spend.inputs[0], *way)
+    field_keys = {*first_input.musig2_pub_nonces, *first_input.musig2_partial_sigs}
+    return any(participant + suffix in field_keys for participant in _participants(way[0]))
 
 
 def _suffix(wallet: PublicWallet, coin: SpendInput, key: WalletKey, leaf: Leaf | None) -> bytes:
-    """What follows the participant in the keys under which its nonces and partial signatures are filed."""
+    """Return the part of a BIP 373 field key after the participant: the signing key and any leaf hash."""
     path = _path(coin)
     return signing_key(key, path, wallet, leaf) + (b"" if leaf is None else wallet.leaf_at(path, leaf).hash)
 
 
 @dataclass(frozen=True, slots=True)
 class _Round:
-    """What stands in the inputs of one aggregate: by participant, its nonces and partial signatures."""
+    """The nonces and partial signatures found for one aggregate key, by participant, in input order."""
 
     nonces: dict[bytes, list[bytes]] = field(default_factory=dict)
     psigs: dict[bytes, list[bytes]] = field(default_factory=dict)
 
 
-def _take(one: PsbtIn, index: int, key: WalletKey, suffix: bytes, found: _Round) -> None:
-    """Add what an input carries; refused as soon as somebody's nonce is missing, so that no more is derived for it."""
-    listed = one.musig2_participant_pub_keys.get(key.key.public_key)
+def _collect(psbt_in: PsbtIn, index: int, key: WalletKey, suffix: bytes, collected: _Round) -> None:
+    """Collect one input's nonces and partial signatures. Refuse at the first missing nonce, to bound the work."""
+    listed = psbt_in.musig2_participant_pub_keys.get(key.key.public_key)
     if listed is not None and list(listed) != _participants(key):
         raise PsbtRefused("musig2-fields", f"input {index}", "its list of participants is not the wallet's")
     for participant in _participants(key):
-        nonce = one.musig2_pub_nonces.get(participant + suffix)
-        psig = one.musig2_partial_sigs.get(participant + suffix)
+        nonce = psbt_in.musig2_pub_nonces.get(participant + suffix)
+        psig = psbt_in.musig2_partial_sigs.get(participant + suffix)
         if nonce is not None:
-            found.nonces.setdefault(participant, []).append(bytes(nonce))
+            collected.nonces.setdefault(participant, []).append(bytes(nonce))
         if psig is not None:
-            found.psigs.setdefault(participant, []).append(bytes(psig))
-        if len(found.nonces.get(participant, ())) not in {0, index + 1}:
-            who = f"participant {participant.hex()}"
-            raise PsbtRefused("musig2-fields", who, "its nonces stand in some inputs only")
+            collected.psigs.setdefault(participant, []).append(bytes(psig))
+        if len(collected.nonces.get(participant, ())) not in {0, index + 1}:
+            where = f"participant {participant.hex()}"
+            raise PsbtRefused("musig2-fields", where, "its nonces are present in only some inputs")
 
 
-def _read_round(key: WalletKey, found: _Round, count: int) -> tuple[Contribution, ...]:
+def _read_round(key: WalletKey, collected: _Round, count: int) -> tuple[Contribution, ...]:
     return tuple(
-        _checked(participant, found.nonces.get(participant, []), found.psigs.get(participant, []), count)
+        _checked_contribution(
+            participant, collected.nonces.get(participant, []), collected.psigs.get(participant, []), count
+        )
         for participant in _participants(key)
-        if participant in found.nonces or participant in found.psigs
+        if participant in collected.nonces or participant in collected.psigs
     )
 
 
-def _checked(public_key: bytes, nonces: list[bytes], psigs: list[bytes], count: int) -> Contribution:
-    who = f"participant {public_key.hex()}"
+def _checked_contribution(
+    public_key: bytes, nonces: list[bytes], psigs: list[bytes], count: int
+) -> Contribution:
+    where = f"participant {public_key.hex()}"
     if not nonces:
-        raise PsbtRefused("musig2-fields", who, "it gave partial signatures without nonces")
+        raise PsbtRefused("musig2-fields", where, "it gave partial signatures without nonces")
     if psigs and len(psigs) != count:
         raise PsbtRefused(
-            "musig2-fields", who, f"its partial signatures stand in {len(psigs)} of {count} inputs"
+            "musig2-fields",
+            where,
+            f"its partial signatures are present in only {len(psigs)} of {count} inputs",
         )
     if len(set(nonces)) != count:
-        raise PsbtRefused("musig2-fields", who, "it gave one nonce for two inputs")
+        raise PsbtRefused("musig2-fields", where, "it uses the same nonce for two inputs")
     if any(len(nonce) != _PUBNONCE_BYTES for nonce in nonces):
-        raise PsbtRefused("musig2-fields", who, "a public nonce has 66 bytes")
+        raise PsbtRefused("musig2-fields", where, "a public nonce must be 66 bytes")
     for psig in psigs:
         if len(psig) != _PSIG_BYTES or int.from_bytes(psig) >= _GROUP_ORDER:
-            raise PsbtRefused("musig2-fields", who, "a partial signature is a number below the group order")
+            raise PsbtRefused(
+                "musig2-fields", where, "a partial signature must be 32 bytes and below the group order"
+            )
     return Contribution(public_key, tuple(nonces), tuple(psigs))
 
 
@@ -228,86 +239,87 @@ def write_contributions(
     leaf: Leaf | None,
     contributions: Sequence[Contribution],
 ) -> bytes:
-    """Write nonces and partial signatures of an aggregate's participants; what stands there of them is replaced.
+    """Return the PSBT with these contributions added, replacing earlier ones from the same participants.
 
     Raises:
-        PsbtRefused: the PSBT cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     document = _parse(psbt)
-    for index, (one, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
+    for index, (psbt_in, coin) in enumerate(zip(document.inputs, spend.inputs, strict=True)):
         suffix = _suffix(wallet, coin, key, leaf)
         for contribution in contributions:
             if contribution.pubnonces:
-                one.musig2_pub_nonces[contribution.public_key + suffix] = contribution.pubnonces[index]
+                psbt_in.musig2_pub_nonces[contribution.public_key + suffix] = contribution.pubnonces[index]
             if contribution.psigs:
-                one.musig2_partial_sigs[contribution.public_key + suffix] = contribution.psigs[index]
-    return _written(document)
+                psbt_in.musig2_partial_sigs[contribution.public_key + suffix] = contribution.psigs[index]
+    return _serialize(document)
 
 
 def read_script_signatures(
     psbt: bytes, spend: Spend, tasks: Sequence[SigningTask]
 ) -> tuple[dict[bytes, bytes], ...]:
-    """For each input, the signatures (64 bytes) that stand in it for its leaf, by x-only key; only valid ones.
+    """Return each input's valid script-path signatures (64 bytes), by x-only key.
 
     Args:
-        tasks: the signing tasks of the leaf.
+        tasks: the signing tasks for the leaf.
     """
     document = _parse(psbt)
     return tuple(
-        _signatures(one, task, task.leaf) if task.leaf is not None else {}
-        for one, task in zip(document.inputs, tasks, strict=True)
+        _signatures(psbt_in, task, task.leaf) if task.leaf is not None else {}
+        for psbt_in, task in zip(document.inputs, tasks, strict=True)
     )
 
 
-def _signatures(one: PsbtIn, task: SigningTask, leaf: TapLeaf) -> dict[bytes, bytes]:
-    found = {}
+def _signatures(psbt_in: PsbtIn, task: SigningTask, leaf: TapLeaf) -> dict[bytes, bytes]:
+    signatures = {}
     for key in leaf.keys:
-        raw = bytes(one.taproot_script_spend_signatures.get(key + leaf.hash, b""))
+        raw = bytes(psbt_in.taproot_script_spend_signatures.get(key + leaf.hash, b""))
         suffix = bytes([SIGHASH_ALL]) if task.sighash_type == SIGHASH_ALL else b""
         if raw[64:] == suffix and schnorr_verify(key, task.sighash, raw[:64]):
-            found[key] = raw[:64]
-    return found
+            signatures[key] = raw[:64]
+    return signatures
 
 
 def write_script_signatures(
     psbt: bytes, tasks: Sequence[SigningTask], signatures: Sequence[Sequence[bytes]]
 ) -> bytes:
-    """Write signatures for a leaf: for each input one place for each key of the leaf, empty where it has not signed.
+    """Return the PSBT with script-path signatures added.
+
+    Args:
+        signatures: for each input, one entry per key of the leaf, empty if that key has not signed.
 
     Raises:
-        PsbtRefused: the PSBT cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     document = _parse(psbt)
-    for one, task, several in zip(document.inputs, tasks, signatures, strict=True):
+    for psbt_in, task, input_signatures in zip(document.inputs, tasks, signatures, strict=True):
         if task.leaf is None:
             continue
         suffix = bytes([SIGHASH_ALL]) if task.sighash_type == SIGHASH_ALL else b""
-        for key, signature in zip(task.leaf.keys, several, strict=True):
+        for key, signature in zip(task.leaf.keys, input_signatures, strict=True):
             if signature:
-                one.taproot_script_spend_signatures[key + task.leaf.hash] = signature + suffix
-    return _written(document)
+                psbt_in.taproot_script_spend_signatures[key + task.leaf.hash] = signature + suffix
+    return _serialize(document)
 
 
 def read_signatures(psbt: bytes, tasks: Sequence[SigningTask]) -> tuple[tuple[bytes, ...], ...] | None:
-    """The whole signatures of every input, as `finish` takes them; None where an input has none, or too few.
+    """Return every input's complete signatures in the form that `finish` takes, or None if any are missing.
 
-    The last signer may have joined the signatures itself, and finished the witness. Nothing is verified here.
-
-    Args:
-        tasks: what was to be signed.
+    The last signer may already have aggregated the signatures or finalised the witness. Nothing is verified
+    here.
 
     Raises:
-        PsbtRefused: the PSBT cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     inputs = _parse(psbt).inputs
-    found = [_whole(one, task) for one, task in zip(inputs, tasks, strict=False)]
-    whole = tuple(one for one in found if one is not None)
-    return whole if len(inputs) == len(tasks) == len(whole) else None
+    per_input = [_complete_signatures(item, task) for item, task in zip(inputs, tasks, strict=False)]
+    complete = tuple(item for item in per_input if item is not None)
+    return complete if len(inputs) == len(tasks) == len(complete) else None
 
 
-def _whole(one: PsbtIn, task: SigningTask) -> tuple[bytes, ...] | None:
+def _complete_signatures(psbt_in: PsbtIn, task: SigningTask) -> tuple[bytes, ...] | None:
     keys, needed = ((b"",), 1) if task.leaf is None else (task.leaf.keys, task.leaf.needed)
-    stack = [bytes(item) for item in one.final_script_witness.stack]
+    stack = [bytes(item) for item in psbt_in.final_script_witness.stack]
     if stack and task.leaf is not None:
         if stack[-2:] != [task.leaf.script, task.leaf.control_block]:
             return None
@@ -315,36 +327,38 @@ def _whole(one: PsbtIn, task: SigningTask) -> tuple[bytes, ...] | None:
     if stack:
         items = stack
     elif task.leaf is None:
-        items = [bytes(one.taproot_key_spend_signature)]
+        items = [bytes(psbt_in.taproot_key_spend_signature)]
     else:
-        items = [bytes(one.taproot_script_spend_signatures.get(key + task.leaf.hash, b"")) for key in keys]
-    places = [i for i, item in enumerate(items) if item][:needed]
-    if len(items) != len(keys) or len(places) != needed:
+        items = [
+            bytes(psbt_in.taproot_script_spend_signatures.get(key + task.leaf.hash, b"")) for key in keys
+        ]
+    positions = [i for i, item in enumerate(items) if item][:needed]
+    if len(items) != len(keys) or len(positions) != needed:
         return None
-    return tuple(item[:64] if i in places else b"" for i, item in enumerate(items))
+    return tuple(item[:64] if i in positions else b"" for i, item in enumerate(items))
 
 
 def strip(psbt: bytes) -> bytes:
-    """The same PSBT without any nonce, signature or witness, so that it can be signed anew.
+    """Return the PSBT without nonces, signatures and witnesses, so that it can be signed again.
 
     Raises:
-        PsbtRefused: it cannot be read.
+        PsbtRefused: the PSBT cannot be parsed.
     """
     from btclib.script import Witness
 
     document = _parse(psbt)
-    for one in document.inputs:
-        one.musig2_pub_nonces, one.musig2_partial_sigs = {}, {}
-        one.taproot_script_spend_signatures, one.taproot_key_spend_signature = {}, b""
-        one.final_script_witness = Witness([])
-    return _written(document)
+    for psbt_in in document.inputs:
+        psbt_in.musig2_pub_nonces, psbt_in.musig2_partial_sigs = {}, {}
+        psbt_in.taproot_script_spend_signatures, psbt_in.taproot_key_spend_signature = {}, b""
+        psbt_in.final_script_witness = Witness([])
+    return _serialize(document)
 
 
 def _parse(psbt: bytes) -> Psbt:
     return read_document(psbt, TAPROOT_SIGNATURES).psbt
 
 
-def _written(document: Psbt) -> bytes:
+def _serialize(document: Psbt) -> bytes:
     with faults_refused("malformed", "psbt", "it cannot be written"):
         return bytes(cast(Any, document).serialize(check_validity=False))
 

@@ -1,4 +1,4 @@
-"""What the derivation fields of a PSBT say of a wallet's keys: a hint where to look, refused where it lies."""
+"""Checks a PSBT's key derivation fields against the wallet. They are only hints, and a false one is refused."""
 
 from __future__ import annotations
 
@@ -14,67 +14,75 @@ if TYPE_CHECKING:
     from btclib_wallet.bip32 import BIP32KeyOrigin
 
     Origins = Mapping[bytes, tuple[list[bytes], BIP32KeyOrigin]]
-    """TAP_BIP32_DERIVATION as it was read: by x-only key, leaf hashes and key origin."""
+    """Parsed TAP_BIP32_DERIVATION fields: leaf hashes and key origin, by x-only key."""
 
 
 def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPath | None:
-    """Where the PSBT says that the wallet derives its keys, having checked that it derives these keys there.
+    """Return the wallet path that the derivation fields claim, after verifying it, or None if they claim none.
 
     Raises:
-        PsbtRefused: an entry names a key of this wallet and is wrong, or two of them disagree.
+        PsbtRefused: an entry that refers to this wallet is wrong, or two entries disagree.
     """
     paths: set[tuple[WalletPath, tuple[bytes, ...]]] = set()
     for key, (leaves, origin) in origins.items():
         entry = (origin.master_fingerprint, tuple(origin.der_path))
-        meanings = _meanings(wallet, *entry)
-        if not meanings:
+        candidates = _candidates(wallet, *entry)
+        if not candidates:
             continue
-        right = [path for known, path in meanings if _is(wallet, known, path, key)]
-        if not right:
-            raise PsbtRefused("wrong-derivation", where, "a key of this wallet is said to be another there")
-        paths.update((path, tuple(leaves)) for path in right if path is not None)
+        matching = [path for known, path in candidates if _key_matches(wallet, known, path, key)]
+        if not matching:
+            raise PsbtRefused(
+                "wrong-derivation",
+                where,
+                "a derivation field's key is not the one that this wallet derives at its path",
+            )
+        paths.update((path, tuple(leaves)) for path in matching if path is not None)
     if len({path for path, _ in paths}) > 1:
         raise PsbtRefused("wrong-derivation", where, "its derivations name different addresses")
     for path, hashes in paths:
         if not set(hashes) <= {leaf.hash for leaf in wallet.leaves_at(path)}:
-            raise PsbtRefused("wrong-derivation", where, "a derivation names a leaf that this wallet has not")
+            raise PsbtRefused(
+                "wrong-derivation", where, "a derivation field names a leaf that this wallet does not have"
+            )
     return next((path for path, _ in paths), None)
 
 
 def claims_wallet(wallet: PublicWallet, origins: list[BIP32KeyOrigin]) -> bool:
-    """Whether any of these says that the wallet derives it."""
+    """Return True if any of the key origins claims to be derived by the wallet."""
     return any(
         path is not None or isinstance(known, WalletKey)
         for origin in origins
-        for known, path in _meanings(wallet, origin.master_fingerprint, tuple(origin.der_path))
+        for known, path in _candidates(wallet, origin.master_fingerprint, tuple(origin.der_path))
     )
 
 
-_Meaning = tuple[WalletKey | ExtendedKey, WalletPath | None]
+_Candidate = tuple[WalletKey | ExtendedKey, WalletPath | None]
 
 
-def _meanings(wallet: PublicWallet, fingerprint: bytes, path: tuple[int, ...]) -> list[_Meaning]:
-    """Every way to read an origin as one of this wallet's: a derived key, or a participant itself."""
-    found: list[_Meaning] = []
+def _candidates(wallet: PublicWallet, fingerprint: bytes, path: tuple[int, ...]) -> list[_Candidate]:
+    """Return the wallet keys that a key origin may refer to: derived keys with their paths, or MuSig2 participants."""
+    candidates: list[_Candidate] = []
     for prefix, known in wallet.origins.get(fingerprint, ()):
         rest = path[len(prefix) :]
         if path[: len(prefix)] != prefix:
             continue
         if isinstance(known, ExtendedKey):
             if not rest:
-                found.append((known, None))
+                candidates.append((known, None))
         elif len(rest) == 2 and rest[0] in known.branches and rest[1] < HARDENED:
-            found.append((known, WalletPath(BRANCHES[known.branches.index(rest[0])], rest[1])))
+            candidates.append((known, WalletPath(BRANCHES[known.branches.index(rest[0])], rest[1])))
         elif known.participants or known == wallet.key:
-            found.append((known, None))
-        # Else it is a participant's own key, of which nothing rests on the hint; Bitcoin Core 31 writes its path twice.
-    return found
+            candidates.append((known, None))
+        # Otherwise it is a participant's own key and the hint is unused. Bitcoin Core 31 writes its path twice.
+    return candidates
 
 
-def _is(wallet: PublicWallet, known: WalletKey | ExtendedKey, path: WalletPath | None, key: bytes) -> bool:
+def _key_matches(
+    wallet: PublicWallet, known: WalletKey | ExtendedKey, path: WalletPath | None, key: bytes
+) -> bool:
     if isinstance(known, ExtendedKey):
         return known.public_key[1:] == key
     if path is None:
         return False
-    # What stands on the key path was derived with the address, or will be needed with it.
+    # For the key path, use the internal key that is cached with the address.
     return key == (wallet.internal_key(path) if known is wallet.key else known.child(path)[0].xonly())

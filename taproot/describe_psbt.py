@@ -1,4 +1,4 @@
-"""What a PSBT is, for people and programs: amounts, places, and who has given what so far. Only swaps are proven."""
+"""Summarises any PSBT: amounts, wallet paths and signing progress. Only swap proofs are verified."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ PathOf = Callable[[bytes], WalletPath | None]
 
 
 class InputFacts(Struct, frozen=True):
-    """One input: its coin, and what stands in it.
+    """A summary of one PSBT input.
 
-    `path` is set if the wallet derives the coin's script, within its gap. `nonces`, `partial_signatures` and
-    `script_signatures` are counts; `leaves` are how many script leaves are offered.
+    `path` is set if the wallet derives the spent script within its gap limit. `leaves`, `nonces`,
+    `partial_signatures` and `script_signatures` count the fields of each kind.
     """
 
     outpoint: str
@@ -46,7 +46,7 @@ class InputFacts(Struct, frozen=True):
 
 
 class OutputFacts(Struct, frozen=True):
-    """One output; `path` is set if the wallet derives it, within its gap."""
+    """A summary of one PSBT output. `path` is set if the wallet derives its script within the gap limit."""
 
     amount_sats: int
     address: str | None
@@ -57,7 +57,7 @@ class OutputFacts(Struct, frozen=True):
 
 
 class PsbtFacts(Struct, frozen=True):
-    """A whole PSBT; `fee_sats` is None where an amount is missing, `vsize` is the least that it has once signed."""
+    """A summary of a PSBT. `fee_sats` is None if an input amount is missing. `vsize` is the minimum signed size."""
 
     version: int
     txid_hex: str
@@ -70,24 +70,24 @@ class PsbtFacts(Struct, frozen=True):
 
     @property
     def sent_sats(self) -> int:
-        """What goes to others, or to whom nobody here knows."""
-        return sum(one.amount_sats for one in self.outputs if one.path is None)
+        """The total of the outputs that are not known to belong to the wallet."""
+        return sum(output.amount_sats for output in self.outputs if output.path is None)
 
     @property
     def locks(self) -> Locks:
-        """Until when it cannot be mined."""
-        return Locks.of(self.tx_version, self.locktime, [one.sequence for one in self.inputs])
+        """The transaction's absolute and relative timelocks."""
+        return Locks.of(self.tx_version, self.locktime, [txin.sequence for txin in self.inputs])
 
     @property
     def stage(self) -> str:
-        """How far it is, in one phrase: the furthest that every input has reached."""
-        if all(one.final for one in self.inputs):
+        """The signing progress, as a short phrase for display."""
+        if all(txin.final for txin in self.inputs):
             return "complete: ready to broadcast"
-        if all(one.final or one.key_signature for one in self.inputs):
+        if all(txin.final or txin.key_signature for txin in self.inputs):
             return "signed, not finalised"
-        if any(one.partial_signatures or one.script_signatures for one in self.inputs):
+        if any(txin.partial_signatures or txin.script_signatures for txin in self.inputs):
             return "partly signed"
-        if any(one.nonces for one in self.inputs):
+        if any(txin.nonces for txin in self.inputs):
             return "nonces given, nothing signed"
         return "nothing signed"
 
@@ -100,14 +100,14 @@ def inspect_psbt(
     next_receive: int = 0,
     next_change: int = 0,
 ) -> PsbtFacts:
-    """Read any PSBT (version 0 or 2), signed, finalised or neither.
+    """Return a summary of a PSBT (version 0 or 2), whether unsigned, signed or finalised.
 
     Args:
-        network: for the addresses.
-        wallet: whose coins and change are named.
+        network: the network to encode addresses for.
+        wallet: if given, its inputs and change outputs are identified.
 
     Raises:
-        PsbtRefused: it is not a PSBT, or one larger than this program reads.
+        PsbtRefused: the data is not a PSBT, or exceeds the size limits.
     """
     from btclib_wallet.psbt import Psbt
 
@@ -122,16 +122,16 @@ def inspect_psbt(
 
         prover = wallet if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) <= MOST_SWAPS else None
         inputs = tuple(
-            replace(_input(one, network, path_of), refund=_refund(one, fields, prover))
-            for one, fields in zip(parsed.inputs, frame.inputs, strict=True)
+            replace(_input(item, network, path_of), refund=_refund(item, fields, prover))
+            for item, fields in zip(parsed.inputs, frame.inputs, strict=True)
         )
         outputs = tuple(
-            _with_swap(_output(one, network, path_of), fields, prover)
-            for one, fields in zip(parsed.outputs, frame.outputs, strict=True)
+            _with_swap(_output(item, network, path_of), fields, prover)
+            for item, fields in zip(parsed.outputs, frame.outputs, strict=True)
         )
-        amounts = [one.amount_sats for one in inputs]
+        amounts = [item.amount_sats for item in inputs]
         known = [amount for amount in amounts if amount is not None]
-        fee = sum(known) - sum(one.amount_sats for one in outputs) if len(known) == len(amounts) else None
+        fee = sum(known) - sum(item.amount_sats for item in outputs) if len(known) == len(amounts) else None
         tx = parsed.tx
         return PsbtFacts(
             version=frame.version,
@@ -145,48 +145,51 @@ def inspect_psbt(
         )
 
 
-def _input(one: PsbtIn, network: Network, path_of: PathOf) -> InputFacts:
-    previous = one.witness_utxo
-    if previous is None and one.non_witness_utxo is not None:
-        outputs = one.non_witness_utxo.vout
-        previous = outputs[one.output_index or 0] if (one.output_index or 0) < len(outputs) else None
+def _input(psbt_in: PsbtIn, network: Network, path_of: PathOf) -> InputFacts:
+    previous = psbt_in.witness_utxo
+    if previous is None and psbt_in.non_witness_utxo is not None:
+        outputs = psbt_in.non_witness_utxo.vout
+        previous = outputs[psbt_in.output_index or 0] if (psbt_in.output_index or 0) < len(outputs) else None
     script = None if previous is None else bytes(previous.script_pub_key.script)
     return InputFacts(
-        outpoint=f"{bytes(one.previous_tx_id).hex()}:{one.output_index or 0}",
+        outpoint=f"{bytes(psbt_in.previous_tx_id).hex()}:{psbt_in.output_index or 0}",
         amount_sats=None if previous is None else previous.value,
         address=None if script is None else describe_script(script, network)[1],
         path=None if script is None else path_of(script),
-        sequence=0xFFFFFFFF if one.sequence is None else one.sequence,
-        leaves=len(one.taproot_leaf_scripts),
-        nonces=len(one.musig2_pub_nonces),
-        partial_signatures=len(one.musig2_partial_sigs),
-        script_signatures=len(one.taproot_script_spend_signatures),
-        key_signature=bool(one.taproot_key_spend_signature),
-        final=bool(one.final_script_witness.stack or one.final_script_sig),
+        sequence=0xFFFFFFFF if psbt_in.sequence is None else psbt_in.sequence,
+        leaves=len(psbt_in.taproot_leaf_scripts),
+        nonces=len(psbt_in.musig2_pub_nonces),
+        partial_signatures=len(psbt_in.musig2_partial_sigs),
+        script_signatures=len(psbt_in.taproot_script_spend_signatures),
+        key_signature=bool(psbt_in.taproot_key_spend_signature),
+        final=bool(psbt_in.final_script_witness.stack or psbt_in.final_script_sig),
     )
 
 
-def _output(one: PsbtOut, network: Network, path_of: PathOf) -> OutputFacts:
-    if one.script_pub_key is None or one.amount is None:
+def _output(psbt_out: PsbtOut, network: Network, path_of: PathOf) -> OutputFacts:
+    if psbt_out.script_pub_key is None or psbt_out.amount is None:
         raise PsbtRefused("missing-field", "psbt", "an output has no script or no amount")
-    script = bytes(one.script_pub_key)
-    return OutputFacts(one.amount, describe_script(script, network)[1], script, path_of(script))
+    script = bytes(psbt_out.script_pub_key)
+    return OutputFacts(psbt_out.amount, describe_script(script, network)[1], script, path_of(script))
 
 
-def _refund(one: PsbtIn, fields: Map, wallet: PublicWallet | None) -> Swap | None:
-    if wallet is not None and one.witness_utxo is not None and is_about_swap(fields):
+def _refund(psbt_in: PsbtIn, fields: Map, wallet: PublicWallet | None) -> Swap | None:
+    if wallet is not None and psbt_in.witness_utxo is not None and is_about_swap(fields):
         with suppress(PsbtRefused):
-            return locked_in(fields, bytes(one.witness_utxo.script_pub_key.script), wallet, "psbt")
+            return locked_in(fields, bytes(psbt_in.witness_utxo.script_pub_key.script), wallet, "psbt")
     return None
 
 
-def _with_swap(one: OutputFacts, fields: Map, wallet: PublicWallet | None) -> OutputFacts:
+def _with_swap(output: OutputFacts, fields: Map, wallet: PublicWallet | None) -> OutputFacts:
     if not is_about_swap(fields):
-        return one
+        return output
     if wallet is None:
         return replace(
-            one, unproven=Unproven("swap-output", "its wallet is not here, or it is one of too many")
+            output,
+            unproven=Unproven(
+                "swap-output", "its wallet is not available, or the PSBT has too many swaps to verify"
+            ),
         )
-    plain = SpendOutput(0, one.amount_sats, one.script, one.address, "p2tr", one.path)
-    found = proven(plain, fields, wallet, by_recovery=False)
-    return replace(one, swap=found.swap, unproven=found.unproven)
+    plain = SpendOutput(0, output.amount_sats, output.script, output.address, "p2tr", output.path)
+    checked = proven(plain, fields, wallet, by_recovery=False)
+    return replace(output, swap=checked.swap, unproven=checked.unproven)

@@ -1,4 +1,4 @@
-"""Output descriptors as others write them (BIP 380, 386, 389, 390): the scripts of a range, and whose they are."""
+"""Expands external output descriptors (BIP 380, 386, 389, 390) and compares them with a wallet."""
 
 from __future__ import annotations
 
@@ -9,33 +9,32 @@ from taproot.spend import Network, WalletPath
 from taproot.wallet import BRANCHES, PublicWallet
 
 MAX_DESCRIPTOR_CHARS = 256 * 1024
-"""No descriptor is longer than this: the largest tree, 64 quorums of ten keys, has about 100,000 characters."""
+"""The maximum descriptor length. The largest tree, 64 quorums of ten keys, takes about 100,000 characters."""
 
 MAX_LIST_DESCRIPTOR_CHARS = 1_500
-"""Where a descriptor only names places to pay to, it is no longer than this."""
+"""The maximum length of a descriptor that only lists payment destinations."""
 
 _PRIVATE_KEY = re.compile(
     r"(?<![0-9A-Za-z])(?:[a-zA-Z]prv|[59KLc][1-9A-HJ-NP-Za-km-z]{50,51}(?![0-9A-Za-z]))"
 )
-"""An extended private key (BIP 32) or one in wallet import format: where a key begins, not anywhere in it."""
+"""Matches the start of an extended private key (BIP 32) or a WIF key, but not a substring of another key."""
 _DESCRIPTOR = re.compile(r"[^#]+(?:#.{8})?")
-"""One descriptor and its checksum, of several without anything between them."""
+"""Matches one descriptor and its checksum in a string of concatenated descriptors."""
 
 _MAX_DEPTH = 64
-_MAX_STEPS = 2
+_MAX_BRANCHES = 2
 
 
 def descriptor_scripts(text: str, first: int, last: int, network: Network) -> tuple[bytes, ...]:
-    """The output scripts of a descriptor's indexes from `first` to `last`, both included.
+    """Return a descriptor's output scripts for the indexes `first` to `last` inclusive.
 
     Args:
-        text: a descriptor with its checksum, public keys only, ranged (`/*`).
-        first: the first index, from 0.
-        last: the last index.
-        network: of which its keys must be.
+        text: a ranged (`/*`) descriptor with a checksum and public keys only.
+        network: the network that its keys must belong to.
 
     Raises:
-        ValueError: it has no checksum or a wrong one, holds private keys, has no range, or cannot be read.
+        ValueError: the descriptor is malformed, not ranged or multipath, lacks a valid checksum, or contains a
+        private key.
     """
     if len(text) > MAX_LIST_DESCRIPTOR_CHARS:
         raise ValueError("it is too long, or not plain text")
@@ -46,12 +45,13 @@ def descriptor_scripts(text: str, first: int, last: int, network: Network) -> tu
 
 
 def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[bytes, ...], ...]:
-    """The output scripts of a descriptor at these indexes, for each of its branches (BIP 389).
+    """Return a descriptor's output scripts at `indexes`, for each of its branches (BIP 389).
 
-    It is expanded by the library alone, so that this program's own derivation can be compared with it.
+    Only btclib expands the descriptor, so the result is an independent check of our own derivation.
 
     Raises:
-        ValueError: as `descriptor_scripts`.
+        ValueError: the descriptor is malformed or not ranged, lacks a valid checksum, or contains a private
+        key.
     """
     from btclib_wallet.descriptors import multipath_descriptors, strip_checksum
 
@@ -65,10 +65,10 @@ def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[b
         raise ValueError("it is nested too deeply")
     try:
         strip_checksum(text)
-        found = multipath_descriptors(text) if "<" in text else [text]
-        if len(found) > _MAX_STEPS:
+        branches = multipath_descriptors(text) if "<" in text else [text]
+        if len(branches) > _MAX_BRANCHES:
             raise ValueError("it has more than two branches")
-        return tuple(_expanded(one, indexes, network) for one in found)
+        return tuple(_expanded(branch, indexes, network) for branch in branches)
     except ValueError:
         raise
     except Exception as fault:
@@ -85,58 +85,65 @@ def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
 
 
 def same_wallet(wallet: PublicWallet, text: str, count: int = 3) -> str | None:
-    """In what descriptors differ from a wallet, in one sentence; None when they give the same first addresses.
+    """Return a sentence on how the descriptors in `text` differ from the wallet, or None if they match.
 
     Args:
-        text: one descriptor with both branches, or one for each branch, receiving first; as people write them down,
-            or as Bitcoin Core (`listdescriptors`) and Sparrow save them.
-        count: how many addresses of each branch are compared.
+        text: one multipath descriptor, or one per branch with receive first. Plain text and the exports of
+        Bitcoin Core (`listdescriptors`) and Sparrow are accepted.
+        count: the number of addresses to compare on each branch.
 
     Raises:
-        ValueError: as `branch_scripts`.
+        ValueError: `text` has too few or too many descriptors, or `branch_scripts` rejects one.
     """
-    listed = _listed(text)
-    whole = [[one] for one in listed if "<" in one]
-    halves = [one for one in listed if "<" not in one]
-    if not listed or len(whole) > 1 or len(halves) > len(BRANCHES):
+    listed = _extract_descriptors(text)
+    multipath = [[descriptor] for descriptor in listed if "<" in descriptor]
+    single_path = [descriptor for descriptor in listed if "<" not in descriptor]
+    if not listed or len(multipath) > 1 or len(single_path) > len(BRANCHES):
         raise ValueError("give one descriptor, or one for each branch")
-    differences = (_difference(wallet, group, count) for group in (*whole, halves) if group)
+    differences = (_difference(wallet, group, count) for group in (*multipath, single_path) if group)
     return next((difference for difference in differences if difference), None)
 
 
 def _difference(wallet: PublicWallet, descriptors: list[str], count: int) -> str | None:
-    found = [scripts for one in descriptors for scripts in branch_scripts(one, range(count), wallet.network)]
-    for branch, scripts in zip(BRANCHES, found, strict=False):
+    branches = [
+        scripts
+        for descriptor in descriptors
+        for scripts in branch_scripts(descriptor, range(count), wallet.network)
+    ]
+    for branch, scripts in zip(BRANCHES, branches, strict=False):
         for index, script in enumerate(scripts):
             if script != wallet.script(WalletPath(branch, index)):
-                return f"at {WalletPath(branch, index)} it has another address"
-    return None if len(found) == len(BRANCHES) else "it says nothing of the change addresses"
+                return f"it derives a different address at {WalletPath(branch, index)}"
+    return None if len(branches) == len(BRANCHES) else "it does not include the change addresses"
 
 
-def _listed(text: str) -> list[str]:
-    """The descriptors in a text: lines with remarks (`# ...`) as Sparrow writes them, or JSON."""
+def _extract_descriptors(text: str) -> list[str]:
+    """Return the descriptors in JSON, or in plain text with `#` comment lines as Sparrow exports it."""
     if text.lstrip().startswith("{"):
-        return _in_json(text)
+        return _descriptors_in_json(text)
     lines = (line.strip() for line in text.splitlines())
     joined = "".join("".join(line.split()) for line in lines if not line.startswith("#"))
     return _DESCRIPTOR.findall(joined)
 
 
-def _in_json(text: str) -> list[str]:
-    """The Taproot descriptors that Bitcoin Core derives addresses from, receiving first; or the one in a backup."""
+def _descriptors_in_json(text: str) -> list[str]:
+    """Return the Taproot descriptors of `listdescriptors` output, receive first, or the descriptor of a backup."""
     try:
-        found = json.loads(text)
-        if "descriptor" in found:
-            return [str(found["descriptor"])]
-        listed = [one for one in found["descriptors"] if one["desc"].startswith("tr(")]
-        used = [one for one in listed if one.get("active")] or listed
-        return [one["desc"] for one in sorted(used, key=lambda one: (bool(one.get("internal")), one["desc"]))]
+        document = json.loads(text)
+        if "descriptor" in document:
+            return [str(document["descriptor"])]
+        listed = [entry for entry in document["descriptors"] if entry["desc"].startswith("tr(")]
+        used = [entry for entry in listed if entry.get("active")] or listed
+        return [
+            entry["desc"]
+            for entry in sorted(used, key=lambda entry: (bool(entry.get("internal")), entry["desc"]))
+        ]
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
         raise ValueError("this is JSON without descriptors in it (`listdescriptors` prints them)") from None
 
 
 def check_own_descriptor(wallet: PublicWallet, count: int = 3) -> None:
-    """Raises ValueError unless the library expands the wallet's descriptor to the addresses derived here."""
+    """Raise ValueError unless btclib expands the wallet's descriptor to the addresses that we derive."""
     difference = same_wallet(wallet, wallet.descriptor(), count)
     if difference is not None:
         raise ValueError(f"two derivations of the wallet differ: {difference}")

@@ -1,7 +1,7 @@
-"""Signatures in, a transaction out that has been verified whole: a finaliser's "ok" is not a proof.
+"""Assembles signatures into a transaction, and verifies the result instead of trusting the finaliser.
 
-The transaction is put together from the PSBT, read back from its bytes, and compared with what was asked for; each
-signature is verified by BIP 340 under the key in the script it spends.
+The transaction is parsed back from its bytes and compared with the requested spend. Each signature is verified
+(BIP 340) against the key in the script that it spends.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _WITH_WITNESSES = b"\x00\x01"
 """Marker and flag (BIP 144)."""
 
 Signatures = Sequence[Sequence[bytes]]
-"""For each input its signatures (64 bytes): one, or one place for each key of a leaf, empty where it does not sign."""
+"""The signatures (64 bytes) of each input: one for the key path, or one per leaf key, empty if it does not sign."""
 
 
 def finalise(
@@ -39,20 +39,20 @@ def finalise(
     next_receive: int = 0,
     next_change: int = 0,
 ) -> FinalTransaction:
-    """Finish a PSBT with the BIP 340 signatures (64 bytes each) of every input, in order.
+    """Finalise a PSBT with the BIP 340 signatures (64 bytes each) of every input, in order.
 
     Args:
-        signatures: for each input one signature; for a leaf of several keys one for each key in the order of the
-            script, empty where that key does not sign.
-        leaf: the registered leaf by which all inputs are spent; None for the key path.
-        next_receive, next_change: as for `read_spend`.
+        signatures: one signature per input. For a multi-key leaf, one per key in script order, empty if that
+        key does not sign.
+        leaf: the registered leaf that all inputs are spent by, or None for the key path.
+        next_receive, next_change: see `read_spend`.
 
     Returns:
-        The transaction, verified whole, and the finalised PSBT.
+        The verified transaction and the finalised PSBT.
 
     Raises:
-        PsbtRefused: what `read_spend` and `signing_tasks` refuse, "wrong-signature" or "wrong-final".
-        ValueError: not as many signatures as are needed.
+        PsbtRefused: "wrong-signature", "wrong-final", or any refusal of `read_spend` or `signing_tasks`.
+        ValueError: `signatures` does not have one entry per input.
     """
     recovery = leaf if leaf in wallet.recovery_leaves else None
     spend = read_spend(psbt, wallet, next_receive=next_receive, next_change=next_change, leaf=recovery)
@@ -62,34 +62,36 @@ def finalise(
 def finish(
     psbt: bytes, spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures
 ) -> FinalTransaction:
-    """Finish a PSBT that has been read: as `finalise`, for a caller that kept what reading it gave.
+    """Finalise a PSBT like `finalise`, reusing the results of parsing it.
 
     Args:
-        spend: what `read_spend` gave for exactly these bytes.
-        tasks: what `signing_tasks` gave for them.
+        spend: the result of `read_spend` for exactly these bytes.
+        tasks: the result of `signing_tasks` for them.
     """
     from btclib_wallet.psbt import Psbt
 
     witnesses = _witnesses(spend, tasks, signatures)
-    with faults_refused("wrong-final", "psbt", "it cannot be finished"):
-        # The rules of `read_spend` held for these very bytes; what comes out is verified below.
-        final_psbt, tx = _put_together(Psbt.parse(psbt, check_validity=False), witnesses)
+    with faults_refused("wrong-final", "psbt", "it cannot be finalised"):
+        # `read_spend` has validated these exact bytes, and the result is verified below.
+        final_psbt, tx = _finalise_and_extract(Psbt.parse(psbt, check_validity=False), witnesses)
         _verify(tx, spend, tasks)
     return FinalTransaction(tx=tx, txid=spend.txid, psbt=final_psbt)
 
 
 def finish_transaction(spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures) -> bytes:
-    """The transaction alone, verified whole: as `finish`, for a caller that needs no PSBT, so none is read again.
+    """Return the verified signed transaction, without the cost of building a finalised PSBT.
 
     Raises:
         PsbtRefused: "wrong-signature" or "wrong-final".
-        ValueError: not as many signatures as are needed.
+        ValueError: `signatures` does not have one entry per input.
     """
     witnesses = _witnesses(spend, tasks, signatures)
-    with faults_refused("wrong-final", "transaction", "it cannot be finished"):
-        given = b"".join(compact_size(len(witness)) + b"".join(map(sized, witness)) for witness in witnesses)
+    with faults_refused("wrong-final", "transaction", "it cannot be finalised"):
+        witness_data = b"".join(
+            compact_size(len(witness)) + b"".join(map(sized, witness)) for witness in witnesses
+        )
         version, rest, lock_time = spend.unsigned_tx[:4], spend.unsigned_tx[4:-4], spend.unsigned_tx[-4:]
-        tx = version + _WITH_WITNESSES + rest + given + lock_time
+        tx = version + _WITH_WITNESSES + rest + witness_data + lock_time
         _verify(tx, spend, tasks)
     return tx
 
@@ -99,59 +101,69 @@ def _witnesses(
 ) -> tuple[tuple[bytes, ...], ...]:
     if not len(signatures) == len(tasks) == len(spend.inputs):
         raise ValueError(f"{len(spend.inputs)} signatures are needed, not {len(signatures)}")
-    return tuple(_witness(task, several) for task, several in zip(tasks, signatures, strict=True))
+    return tuple(
+        _witness(task, input_signatures) for task, input_signatures in zip(tasks, signatures, strict=True)
+    )
 
 
 def _witness(task: SigningTask, signatures: Sequence[bytes]) -> tuple[bytes, ...]:
-    """The witness of one input: its signatures and, by a leaf, script and control block (BIP 341)."""
+    """Return one input's witness: its signatures, then for a leaf the script and control block (BIP 341)."""
     keys, needed = (1, 1) if task.leaf is None else (len(task.leaf.keys), task.leaf.needed)
     if len(signatures) != keys or sum(1 for one in signatures if one) != needed:
-        text = f"it needs {needed} signatures, in the places of its {keys} keys"
+        text = f"it needs {needed} signatures, with one entry for each of its {keys} keys"
         raise PsbtRefused("wrong-final", f"input {task.index}", text)
-    items = tuple(_item(task.sighash_type, signature) for signature in signatures)
+    items = tuple(_witness_item(task.sighash_type, signature) for signature in signatures)
     if task.leaf is None:
         return items
     # The last item is on top of the stack, where the first key of the script looks for its signature.
     return (*reversed(items), task.leaf.script, task.leaf.control_block)
 
 
-def _item(sighash_type: int, signature: bytes) -> bytes:
-    """One signature as a witness item: SIGHASH_DEFAULT is the absence of a byte; nothing stays nothing (BIP 342)."""
+def _witness_item(sighash_type: int, signature: bytes) -> bytes:
+    """Return a signature as a witness item. The sighash byte is omitted for SIGHASH_DEFAULT and empty signatures."""
     return (
         signature if sighash_type == SIGHASH_DEFAULT or not signature else signature + bytes([sighash_type])
     )
 
 
-def _put_together(psbt: Psbt, witnesses: tuple[tuple[bytes, ...], ...]) -> tuple[bytes, bytes]:
-    """The finalised PSBT and the extracted transaction (BIP 174, finalizer and extractor)."""
+def _finalise_and_extract(psbt: Psbt, witnesses: tuple[tuple[bytes, ...], ...]) -> tuple[bytes, bytes]:
+    """Return the finalised PSBT and the extracted transaction (BIP 174 Finalizer and Extractor)."""
     from btclib.script import Witness
     from btclib_wallet.psbt import extract_tx
 
-    for one, witness in zip(psbt.inputs, witnesses, strict=True):
-        one.final_script_witness = Witness(list(witness))
-        # A finalizer leaves the UTXO, the final witness and what it does not know.
-        one.taproot_hd_key_paths = {}
-        one.taproot_internal_key = b""
-        one.hd_key_paths = {}
-        one.sig_hash_type = None
-        one.taproot_leaf_scripts, one.taproot_merkle_root, one.taproot_script_spend_signatures = {}, b"", {}
-        one.musig2_participant_pub_keys, one.musig2_pub_nonces, one.musig2_partial_sigs = {}, {}, {}
+    for psbt_in, witness in zip(psbt.inputs, witnesses, strict=True):
+        psbt_in.final_script_witness = Witness(list(witness))
+        # A Finalizer keeps only the UTXO, the final witness and unknown fields.
+        psbt_in.taproot_hd_key_paths = {}
+        psbt_in.taproot_internal_key = b""
+        psbt_in.hd_key_paths = {}
+        psbt_in.sig_hash_type = None
+        psbt_in.taproot_leaf_scripts, psbt_in.taproot_merkle_root, psbt_in.taproot_script_spend_signatures = (
+            {},
+            b"",
+            {},
+        )
+        psbt_in.musig2_participant_pub_keys, psbt_in.musig2_pub_nonces, psbt_in.musig2_partial_sigs = (
+            {},
+            {},
+            {},
+        )
     if psbt.tx_modifiable is not None:
         psbt.tx_modifiable = 0
-    # Scripts and fee are not the library's to judge: we verify below, and the fee was policy's matter.
+    # Skip btclib's script and fee checks: `_verify` checks the signatures, and policy has checked the fee.
     tx = extract_tx(psbt, check_validity=False, verify_scripts=False, max_fee_rate=None)
     return bytes(psbt.serialize()), bytes(tx.serialize(include_witness=True, check_validity=False))
 
 
 def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
-    """Verify a transaction as it will be broadcast, from its bytes, by our own reader and by wally's.
+    """Verify the serialised transaction with both our parser and wally's.
 
-    Without its witnesses it must be the very bytes that btclib found valid in `read_spend`.
+    Without its witnesses, it must equal the bytes that btclib validated in `read_spend`.
 
     Raises:
         PsbtRefused: "wrong-final" or "wrong-signature".
     """
-    stripped, stacks = _read_back(tx, spend)
+    stripped, stacks = _split_witnesses(tx, spend)
     second = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)
     same = stripped == spend.unsigned_tx and double_sha256(stripped) == spend.txid
     if not same or bytes(wallycore.tx_get_txid(second)) != spend.txid:
@@ -159,13 +171,17 @@ def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
     vsize = (3 * len(stripped) + len(tx) + 3) // 4  # BIP 141
     same = bytes(wallycore.tx_to_bytes(second, wallycore.WALLY_TX_FLAG_USE_WITNESS)) == tx
     if not same or not spend.signed_vsize <= vsize <= spend.most_vsize:
-        raise PsbtRefused("wrong-final", "transaction", "it reads back differently")
+        raise PsbtRefused(
+            "wrong-final",
+            "transaction",
+            "it changes when parsed and serialised again, or has an unexpected size",
+        )
     for stack, coin, task in zip(stacks, spend.inputs, tasks, strict=True):
         _verify_input(stack, coin, task)
 
 
-def _read_back(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, ...]]]:
-    """A transaction of this spend's shape without its witnesses, and those (BIP 144); ValueError for other bytes."""
+def _split_witnesses(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, ...]]]:
+    """Split `tx` into its non-witness bytes and witness stacks (BIP 144). Raise ValueError if its layout is wrong."""
     cursor = Cursor(tx, "transaction")
     try:
         version, marker, rest = cursor.take(4), cursor.take(2), cursor.take(len(spend.unsigned_tx) - 8)
@@ -173,7 +189,7 @@ def _read_back(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, ...]]]
     except PsbtRefused as refused:
         raise ValueError(str(refused)) from None
     if marker != _WITH_WITNESSES or cursor.left != 4:
-        raise ValueError("it has another shape than the one that was signed")
+        raise ValueError("its layout differs from the transaction that was signed")
     return version + rest + cursor.take(4), stacks
 
 
@@ -191,10 +207,10 @@ def _verify_input(stack: tuple[bytes, ...], coin: SpendInput, task: SigningTask)
     for key, item in zip(keys, items, strict=True):
         if item == b"" and task.leaf is not None:
             continue
-        if item != _item(task.sighash_type, item[:64]):
-            raise PsbtRefused("wrong-final", where, "an item of its witness is no signature")
+        if item != _witness_item(task.sighash_type, item[:64]):
+            raise PsbtRefused("wrong-final", where, "a witness item is not a valid signature encoding")
         if not schnorr_verify(key, task.sighash, item[:64]):
             raise PsbtRefused("wrong-signature", where, "its signature does not verify")
         signed += 1
     if signed != (1 if task.leaf is None else task.leaf.needed):
-        raise PsbtRefused("wrong-final", where, "it is not signed by as many keys as are needed")
+        raise PsbtRefused("wrong-final", where, "it has the wrong number of signatures")

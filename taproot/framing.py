@@ -1,7 +1,7 @@
-"""The frame of a PSBT: its maps of keys and values, read in bounded time before any library sees a byte.
+"""Splits a PSBT into its key-value maps in bounded time, before any library parses it.
 
-Every length is checked against what is left before anything is kept, so a count of 2^40 costs nothing. The
-maps also serve as a second reading, which the library's reading must match.
+Every length is checked against the remaining bytes before anything is allocated, so a count of 2^40 costs
+nothing. The maps also serve as an independent parse that btclib's result must match.
 """
 
 from collections.abc import Iterable
@@ -14,10 +14,10 @@ from taproot.spend import MAX_MONEY_SATS
 MAX_PSBT_BYTES = 512 * 1024
 MAX_INPUTS = 1_700
 MAX_OUTPUTS = 3_200
-"""About what a standard transaction of 100,000 vB holds."""
+"""Roughly the most inputs and outputs that fit in a standard transaction of 100,000 vB."""
 
 MAX_FIELDS = MAX_PSBT_BYTES // 3
-"""As many keys with values as fit into the largest PSBT: a longer file may only have longer ones."""
+"""The most fields that fit in `MAX_PSBT_BYTES`. A PSBT read with a higher size limit may not have more."""
 
 _MAGIC = b"psbt\xff"
 _GLOBAL_UNSIGNED_TX = b"\x00"
@@ -33,7 +33,7 @@ Map = dict[bytes, bytes]
 class Frame(Struct, frozen=True):
     """A PSBT as maps of raw keys to raw values.
 
-    `unsigned_tx` is what a version 0 PSBT carries, else None. `outpoints` are the coins spent, 36 bytes each.
+    `unsigned_tx` is set for version 0 only. `outpoints` holds each input's outpoint, 36 bytes each.
     """
 
     version: int
@@ -55,11 +55,11 @@ class Cursor:
 
     @property
     def left(self) -> int:
-        """How many bytes are not read yet."""
+        """The number of unread bytes."""
         return len(self._data) - self._at
 
     def take(self, size: int) -> bytes:
-        """The next `size` bytes. Refused if there are fewer."""
+        """Read `size` bytes. Raise PsbtRefused if fewer remain."""
         start, end = self._at, self._at + size
         if end > len(self._data):
             raise PsbtRefused("malformed", self.where, "it ends in the middle of a field")
@@ -67,37 +67,37 @@ class Cursor:
         return self._data[start:end]
 
     def number(self, size: int) -> int:
-        """The next `size` bytes as a little-endian number."""
+        """Read a little-endian unsigned integer of `size` bytes."""
         return int.from_bytes(self.take(size), "little")
 
     def compact_size(self) -> int:
-        """A compact size number, in its shortest form only."""
+        """Read a CompactSize integer. Raise PsbtRefused unless it is minimally encoded."""
         first = self.take(1)[0]
         if first < 0xFD:
             return first
         size = {0xFD: 2, 0xFE: 4, 0xFF: 8}[first]
         value = self.number(size)
         if value < {2: 0xFD, 4: 1 << 16, 8: 1 << 32}[size]:
-            raise PsbtRefused("non-canonical", self.where, "a number is written longer than needed")
+            raise PsbtRefused("non-canonical", self.where, "a CompactSize integer is not minimally encoded")
         return value
 
     def sized(self) -> bytes:
-        """Bytes behind their own length."""
+        """Read a byte string prefixed with its CompactSize length."""
         return self.take(self.compact_size())
 
 
 def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
-    """Split a PSBT (bytes, version 0 or 2) into its maps.
+    """Split a binary PSBT (version 0 or 2) into its maps.
 
     Args:
-        most: how many bytes it may have.
+        most: the maximum size in bytes.
 
     Raises:
         PsbtRefused: too large, malformed, trailing bytes, a duplicate key, a non-canonical number, an unknown
-            version or a missing count.
+        version or a missing count.
     """
     if len(psbt) > most:
-        raise PsbtRefused("too-large", "psbt", f"it has {len(psbt)} bytes, at most {most} are read")
+        raise PsbtRefused("too-large", "psbt", f"it has {len(psbt)} bytes, and the limit is {most}")
     cursor = Cursor(psbt, "psbt")
     if not psbt.startswith(_MAGIC):
         raise PsbtRefused("malformed", "psbt", "it does not start with the PSBT magic")
@@ -121,32 +121,32 @@ def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
 
 def _read_map(cursor: Cursor, where: str) -> Map:
     cursor.where = where
-    found: Map = {}
+    fields: Map = {}
     while key_size := cursor.compact_size():
         key = cursor.take(key_size)
-        if key in found:
+        if key in fields:
             raise PsbtRefused("duplicate-key", where, f"a key of type 0x{key[:1].hex()} appears twice")
-        found[key] = cursor.sized()
+        fields[key] = cursor.sized()
         cursor.fields += 1
         if cursor.fields > MAX_FIELDS:
-            raise PsbtRefused("too-large", where, f"more than {MAX_FIELDS} fields stand in the PSBT")
-    return found
+            raise PsbtRefused("too-large", where, f"the PSBT has more than {MAX_FIELDS} fields")
+    return fields
 
 
 def write_frame(maps: Iterable[Map]) -> bytes:
-    """A PSBT of these maps, in order: the global one, those of the inputs, those of the outputs."""
+    """Serialise maps as a PSBT. Pass the global map first, then the inputs, then the outputs."""
     return _MAGIC + b"".join(
-        b"".join(sized(key) + sized(value) for key, value in one.items()) + b"\x00" for one in maps
+        b"".join(sized(key) + sized(value) for key, value in fields.items()) + b"\x00" for fields in maps
     )
 
 
 def sized(data: bytes) -> bytes:
-    """Bytes behind their own length, a compact size number."""
+    """Return `data` prefixed with its CompactSize length."""
     return compact_size(len(data)) + data
 
 
 def compact_size(number: int) -> bytes:
-    """A count or a length, in its shortest form."""
+    """Return the minimal CompactSize encoding of `number`."""
     if number < 0xFD:
         return bytes([number])
     width, mark = (2, 0xFD) if number < 1 << 16 else (4, 0xFE)
@@ -157,12 +157,12 @@ def _read_version(global_map: Map) -> int:
     raw = global_map.get(_GLOBAL_VERSION, bytes(4))
     version = int.from_bytes(raw, "little")
     if len(raw) != 4 or version not in (0, 2):
-        raise PsbtRefused("psbt-version", "psbt", "only versions 0 and 2 are known")
+        raise PsbtRefused("psbt-version", "psbt", "only PSBT versions 0 and 2 are supported")
     return version
 
 
 def _read_counts(global_map: Map) -> tuple[int, int]:
-    """How many inputs and outputs a version 2 PSBT says it has."""
+    """Return the input and output counts that a version 2 PSBT declares."""
     if _GLOBAL_UNSIGNED_TX in global_map:
         raise PsbtRefused("malformed", "psbt", "version 2 must not carry an unsigned transaction")
     inputs = _bounded(_count(global_map, _GLOBAL_INPUT_COUNT), MAX_INPUTS, "inputs")
@@ -172,13 +172,13 @@ def _read_counts(global_map: Map) -> tuple[int, int]:
 def _outpoint(fields: Map, where: str) -> bytes:
     outpoint = fields.get(_IN_PREVIOUS_TXID, b"") + fields.get(_IN_OUTPUT_INDEX, b"")
     if len(outpoint) != 36:
-        raise PsbtRefused("missing-field", where, "it does not say which coin it spends")
+        raise PsbtRefused("missing-field", where, "its previous txid or output index is missing or malformed")
     return outpoint
 
 
 def _count(global_map: Map, key: bytes) -> int:
     if key not in global_map:
-        raise PsbtRefused("missing-field", "psbt", "it does not say how many inputs and outputs it has")
+        raise PsbtRefused("missing-field", "psbt", "its input count or output count is missing")
     cursor = Cursor(global_map[key], "psbt")
     count = cursor.compact_size()
     if cursor.left:
@@ -187,7 +187,7 @@ def _count(global_map: Map, key: bytes) -> int:
 
 
 def _walk_transaction(global_map: Map) -> tuple[bytes, tuple[bytes, ...], int]:
-    """The unsigned transaction of version 0, what it spends and how much it pays, walked to its last byte."""
+    """Parse a version 0 PSBT's unsigned transaction. Return its bytes, its outpoints and its output count."""
     unsigned_tx = global_map.get(_GLOBAL_UNSIGNED_TX)
     if unsigned_tx is None:
         raise PsbtRefused("missing-field", "psbt", "it has no unsigned transaction")
@@ -209,12 +209,12 @@ def _walk_transaction(global_map: Map) -> tuple[bytes, tuple[bytes, ...], int]:
 def _walk_input(cursor: Cursor) -> bytes:
     outpoint = cursor.take(36)
     if cursor.sized():
-        raise PsbtRefused("already-signed", cursor.where, "an input carries a script")
+        raise PsbtRefused("already-signed", cursor.where, "an input has a non-empty scriptSig")
     cursor.take(4)
     return outpoint
 
 
-def _bounded(count: int, most: int, what: str) -> int:
-    if count > most:
-        raise PsbtRefused("too-large", "psbt", f"it has {count} {what}, at most {most} are read")
+def _bounded(count: int, limit: int, what: str) -> int:
+    if count > limit:
+        raise PsbtRefused("too-large", "psbt", f"it has {count} {what}, and the limit is {limit}")
     return count

@@ -1,6 +1,6 @@
-"""The keys in a descriptor: extended public keys (BIP 32), and key expressions with the branches they derive on.
+"""Descriptor keys: extended public keys (BIP 32) and key expressions with their derivation branches.
 
-An aggregate key is computed elsewhere: this package is told which extended key it is and whose, and never adds keys.
+This module does not aggregate keys. The caller supplies an aggregate's extended key and its participants.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 HARDENED = 1 << 31
 MAX_EXPRESSION_CHARS = 400
-"""No key with its origin is longer than this."""
+"""The maximum length of a key expression, including its origin."""
 
 _EXPRESSION = re.compile(
     r"(?:\[(?P<fingerprint>[0-9a-fA-F]{8})(?P<path>(?:/[0-9]{1,10}[h']?){0,16})\])?(?P<xpub>[xt]pub[1-9A-HJ-NP-Za-km-z]{107})"
@@ -28,16 +28,18 @@ _EXPRESSION = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class ExtendedKey:
-    """A public key from which unhardened children follow (BIP 32), and where it says it comes from (BIP 380).
+    """An extended public key (BIP 32) with its claimed key origin (BIP 380).
 
     Attributes:
         public_key: 33 bytes compressed.
         chain_code: 32 bytes.
-        origin: four bytes of fingerprint and the path from that master key; by default the key is its own master.
-        depth, parent, number: what its base58 form says of its place; zero for keys made here.
+        origin: the master key's fingerprint (4 bytes) and the path from it. By default the key is its own
+        master.
+        depth, parent, number: the xpub's depth, parent fingerprint and child number. Zero for keys created
+        here.
 
     Raises:
-        ValueError: not a point, or a chain code or origin of another size.
+        ValueError: the key is not on the curve, or the chain code or fingerprint has the wrong size.
     """
 
     public_key: bytes
@@ -50,12 +52,12 @@ class ExtendedKey:
     def __post_init__(self) -> None:
         Point.from_bytes(self.public_key)
         if len(self.chain_code) != 32:
-            raise ValueError("a chain code has 32 bytes")
+            raise ValueError("a chain code must be 32 bytes")
         fingerprint, path = self.origin
         if not fingerprint:
             object.__setattr__(self, "origin", (self.fingerprint, path))
         elif len(fingerprint) != 4:
-            raise ValueError("a fingerprint has four bytes")
+            raise ValueError("a fingerprint must be 4 bytes")
 
     @property
     def fingerprint(self) -> bytes:
@@ -68,20 +70,20 @@ class ExtendedKey:
         return Point.from_bytes(self.public_key)
 
     def xpub(self, network: Network) -> str:
-        """The base58 form (BIP 32)."""
-        place = bytes([self.depth]) + self.parent + self.number.to_bytes(4)
+        """Return the Base58Check serialisation (BIP 32)."""
+        position = bytes([self.depth]) + self.parent + self.number.to_bytes(4)
         return str(
-            wallycore.base58check_from_bytes(_version(network) + place + self.chain_code + self.public_key)
+            wallycore.base58check_from_bytes(_version(network) + position + self.chain_code + self.public_key)
         )
 
     def expression(self, network: Network, *, origin: bool = True) -> str:
-        """The key as a descriptor writes it, with its origin: `[fingerprint/path]xpub`."""
+        """Return the descriptor key expression: `[fingerprint/path]xpub`, or the bare xpub if `origin` is False."""
         xpub = self.xpub(network)
         return f"[{self.origin_text}]{xpub}" if origin else xpub
 
     @property
     def origin_text(self) -> str:
-        """Fingerprint and path, hardened steps written with `h`."""
+        """The key origin as `fingerprint/path`, with `h` marking hardened steps."""
         fingerprint, path = self.origin
         return fingerprint.hex() + "".join(
             f"/{step - HARDENED}h" if step >= HARDENED else f"/{step}" for step in path
@@ -89,30 +91,26 @@ class ExtendedKey:
 
     @classmethod
     def parse(cls, text: str, network: Network) -> ExtendedKey:
-        """Read `[fingerprint/path]xpub` or `xpub`: as other wallets export it, with nothing derived after it.
+        """Parse `[fingerprint/path]xpub` or `xpub`, with no derivation steps after the key.
 
         Raises:
-            ValueError: not such a text, a private key, a key of another network, or one that is no point.
+            ValueError: the text is malformed, or the key is private, for another network or not on the curve.
         """
-        found = _EXPRESSION.fullmatch(text) if len(text) <= MAX_EXPRESSION_CHARS else None
-        if found is None:
+        match = _EXPRESSION.fullmatch(text) if len(text) <= MAX_EXPRESSION_CHARS else None
+        if match is None:
             raise ValueError("an extended public key looks like [fingerprint/48h/1h/0h]xpub..., without /*")
-        data = _decoded(found["xpub"])
+        data = _decoded(match["xpub"])
         if data.version != _version(network):
-            raise ValueError(f"that extended key is not one of {network.value}")
-        steps = tuple(_step(step) for step in (found["path"] or "").split("/")[1:])
-        if found["fingerprint"] is None and data.depth:
-            raise ValueError(
-                "an extended key that is no master key needs its origin: [fingerprint/path] before it"
-            )
-        if found["fingerprint"] is not None and len(steps) != data.depth:
-            raise ValueError(
-                f"its origin has {len(steps)} steps, and the key says that it is {data.depth} deep"
-            )
+            raise ValueError(f"that extended key is not for {network.value}")
+        steps = tuple(_step(step) for step in (match["path"] or "").split("/")[1:])
+        if match["fingerprint"] is None and data.depth:
+            raise ValueError("a derived extended key needs its origin; put [fingerprint/path] before it")
+        if match["fingerprint"] is not None and len(steps) != data.depth:
+            raise ValueError(f"its origin has {len(steps)} steps, but the key's depth is {data.depth}")
         return cls(
             bytes(data.key),
             bytes(data.chain_code),
-            (bytes.fromhex(found["fingerprint"] or ""), steps),
+            (bytes.fromhex(match["fingerprint"] or ""), steps),
             data.depth,
             bytes(data.parent_fingerprint),
             data.index,
@@ -121,13 +119,14 @@ class ExtendedKey:
 
 @dataclass(frozen=True, slots=True)
 class WalletKey:
-    """One key expression of a wallet: what is derived from, on which branches, and of whom it is an aggregate.
+    """One key expression in a wallet's descriptor.
 
     Attributes:
-        key: the extended key whose children stand in the output: a FROST key, an aggregate (with the chain code of
-            BIP 328), or one participant's.
-        participants: the keys that `key` aggregates, in the order of BIP 327's KeySort; empty for any other key.
-        branches: what the multipath step says (BIP 389): first where the wallet receives, second where it takes change.
+        key: the extended key whose children appear in outputs: a FROST key, a MuSig2 aggregate (with the chain
+        code of BIP 328), or a single participant's key.
+        participants: the keys that `key` aggregates, in KeySort order (BIP 327). Empty unless it is an
+        aggregate.
+        branches: the multipath step (BIP 389): the receive branch, then the change branch.
     """
 
     key: ExtendedKey
@@ -138,10 +137,10 @@ class WalletKey:
     )
 
     def child(self, path: WalletPath) -> tuple[Point, tuple[Tweak, Tweak]]:
-        """The child at a path of the wallet, and the two plain tweaks (branch, index) that lead to it.
+        """Return the child key at `path` and the two plain tweaks (branch, index) that derive it.
 
         Raises:
-            ValueError: the one child in 2^127 that BIP 32 declares invalid.
+            ValueError: the child is invalid under BIP 32 (probability 2^-127).
         """
         branch = self._branch.get(path.branch)
         if branch is None:
@@ -151,30 +150,30 @@ class WalletKey:
         return point, (branch[0], index)
 
     def steps(self, path: WalletPath) -> tuple[int, int]:
-        """The two derivation steps that a path of the wallet means for this key."""
+        """Return this key's two BIP 32 derivation steps for a wallet path."""
         return self.branches[path.branch], path.index
 
     def expression(self, network: Network, *, origin: bool = True, branch: int | None = None) -> str:
-        """The key as a descriptor writes it: `[..]xpub/<0;1>/*`, or `musig(..)/<0;1>/*` (BIP 390).
+        """Return the descriptor key expression: `[..]xpub/<0;1>/*` or `musig(..)/<0;1>/*` (BIP 390).
 
         Args:
-            branch: one branch of the wallet only, for software that does not know `<0;1>`.
+            branch: write only this branch, for software that does not support `<0;1>`.
         """
-        several = ",".join(key.expression(network, origin=origin) for key in self.participants)
-        key = f"musig({several})" if several else self.key.expression(network, origin=origin)
+        participants = ",".join(key.expression(network, origin=origin) for key in self.participants)
+        key = f"musig({participants})" if participants else self.key.expression(network, origin=origin)
         step = f"<{self.branches[0]};{self.branches[1]}>" if branch is None else str(self.branches[branch])
         return f"{key}/{step}/*"
 
 
 def _version(network: Network) -> bytes:
-    """What makes the base58 form begin with `xpub` or `tpub` (BIP 32)."""
+    """Return the BIP 32 version bytes for `xpub` or `tpub`."""
     return bytes.fromhex("0488b21e" if network is Network.MAINNET else "043587cf")
 
 
 def _step(text: str) -> int:
     number = int(text.rstrip("h'"))
     if number >= HARDENED:
-        raise ValueError("a derivation step is below 2^31")
+        raise ValueError("a derivation step must be below 2^31")
     return number + HARDENED * (text[-1] in "h'")
 
 

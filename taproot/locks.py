@@ -1,4 +1,4 @@
-"""Until when a transaction is locked, and whether it reaches the lock time of its leaf (BIP 65, 68, 112)."""
+"""A transaction's timelocks, and checks that they satisfy a leaf's timelock (BIP 65, 68, 112)."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ _UNIT_S = 512
 
 
 class Locks(Struct, frozen=True):
-    """What keeps a transaction out of the chain; 0 where there is no such lock.
+    """The timelocks of a transaction, each 0 if absent.
 
-    It can be mined after block `height` and after `time_s` (since 1970), once each of its coins is `coin_blocks` and
-    `coin_s` seconds old.
+    The transaction can be mined after block `height` and Unix time `time_s`, once its inputs are `coin_blocks`
+    blocks and `coin_s` seconds old.
     """
 
     height: int = 0
@@ -29,7 +29,7 @@ class Locks(Struct, frozen=True):
 
     @classmethod
     def of(cls, version: int, locktime: int, sequences: Sequence[int]) -> Locks:
-        """The locks of a transaction with these sequences: final ones switch its lock time off."""
+        """Return a transaction's timelocks. nLockTime is ignored if every sequence is final."""
         absolute = 0 if all(sequence == _FINAL for sequence in sequences) else locktime
         relative = [one for one in sequences if version >= 2 and not one & _DISABLED]
         return cls(
@@ -41,7 +41,7 @@ class Locks(Struct, frozen=True):
 
 
 def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence[int]) -> None:
-    """Refuse a transaction that could never be spent by this leaf. Whether its time has come, the chain says.
+    """Check that nLockTime and the sequences satisfy the leaf's timelock, whether or not it has expired yet.
 
     Raises:
         PsbtRefused: "lock-time".
@@ -50,7 +50,7 @@ def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence
         if version < 2:
             raise PsbtRefused("lock-time", "psbt", "a relative lock time needs transaction version 2")
         for index, sequence in enumerate(sequences):
-            if not _reaches(sequence, leaf.older):
+            if not _satisfies(sequence, leaf.older):
                 text = f"its sequence does not reach older({leaf.older}), which leaf {leaf.name} demands"
                 raise PsbtRefused("lock-time", f"input {index}", text)
     if leaf.after:
@@ -61,10 +61,10 @@ def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence
         for index, sequence in enumerate(sequences):
             if sequence == _FINAL:
                 raise PsbtRefused(
-                    "lock-time", f"input {index}", "its final sequence switches the lock time off"
+                    "lock-time", f"input {index}", "its sequence is final, which disables the lock time"
                 )
 
 
-def _reaches(sequence: int, older: int) -> bool:
+def _satisfies(sequence: int, older: int) -> bool:
     same_unit = (sequence & OLDER_IS_TIME) == (older & OLDER_IS_TIME)
     return not sequence & _DISABLED and same_unit and (sequence & _VALUE) >= (older & _VALUE)

@@ -1,8 +1,8 @@
-"""From the bytes of a PSBT to a `Spend`: the door at which everything is checked, so that inside nothing is again.
+"""Parses and validates a PSBT into a `Spend`, which later code trusts without further checks.
 
-The frame is read first, by our own bounded reader; then btclib reads the fields; then each fact is proven from the
-wallet itself. A derivation field only says where to look. A field that lies is a refusal, even where
-the truth would have been harmless: the PSBT's maker is mistaken about this wallet, or lying.
+Our own bounded parser reads the maps, btclib reads the fields, and then every claim is verified against the
+wallet. Derivation fields are only hints. A false field is refused even if it would be harmless, because the
+PSBT's creator is either mistaken about this wallet or lying.
 """
 
 from __future__ import annotations
@@ -45,13 +45,13 @@ _OUT_AMOUNT = b"\x03"
 _SIGNATURE_TYPES = frozenset({0x02, 0x07, 0x08, 0x13, 0x14})
 """PARTIAL_SIG, FINAL_SCRIPTSIG, FINAL_SCRIPTWITNESS, TAP_KEY_SIG, TAP_SCRIPT_SIG."""
 SCRIPT_SIGNATURES = frozenset({0x14})
-"""In a leaf of several keys an outsider may have signed first."""
+"""Field types allowed for a multi-key leaf, where an external cosigner may have signed first."""
 TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
-"""What the last signer may have put into a PSBT that comes back: a signature, or a finished witness."""
+"""Field types allowed in a PSBT returned by the last signer: a signature or a final witness."""
 
 
 class Document(Struct, frozen=True):
-    """A PSBT that has been read but not judged: the library's reading and the transaction both readings give."""
+    """A parsed PSBT not yet checked against a wallet: btclib's parse, ours, and the transaction they agree on."""
 
     psbt: Psbt
     frame: Frame
@@ -59,15 +59,15 @@ class Document(Struct, frozen=True):
 
 
 FURTHER = 20_000
-"""So far beyond the addresses that it watches a wallet spends a coin whose place the PSBT names.
+"""How many addresses beyond the gap limit an input may be, if the PSBT gives its derivation path.
 
-The reader may not know how many addresses were handed out, and no money may be lost with that. A coin that is
-further away would move the addresses that are watched out of everybody's sight.
+The reader may not know how many addresses were issued, and that must not make funds unspendable. Spending a
+coin even further out would move the watched range past the addresses in use.
 """
 
 
-class _Entry(Struct, frozen=True):
-    """Whose PSBT it must be, by which recovery leaf it spends, and how far ahead to look."""
+class _Context(Struct, frozen=True):
+    """The wallet to validate against, the recovery leaf to spend by, and the next unused address indexes."""
 
     wallet: PublicWallet
     leaf: Leaf | None
@@ -90,25 +90,25 @@ def read_spend(
     next_change: int = 0,
     leaf: Leaf | None = None,
 ) -> Spend:
-    """Read what a PSBT (version 0 or 2) would do, proving that each input is the wallet's own.
+    """Parse a PSBT (version 0 or 2) into a `Spend`, verifying that every input belongs to the wallet.
 
     Args:
-        leaf: the recovery leaf by which it is to be spent; None for the ordinary way.
-        next_receive, next_change: the wallet's next unused index on each branch. Addresses from there on count
-            as its own only for another `wallet.gap_limit`.
+        leaf: the recovery leaf to spend by, or None for a normal spend.
+        next_receive, next_change: the next unused index on each branch. Addresses are recognised up to
+        `wallet.gap_limit` beyond it.
 
     Raises:
         PsbtRefused: with a code from `REFUSALS`.
     """
     document = read_document(psbt, SCRIPT_SIGNATURES if leaf is not None and leaf.is_multi else frozenset())
-    door = _Entry(wallet, leaf, next_receive, next_change)
-    inputs, outputs = _read_all(door, document)
-    with faults_refused("malformed", "psbt", "its lock times cannot be met together"):
+    context = _Context(wallet, leaf, next_receive, next_change)
+    inputs, outputs = _read_all(context, document)
+    with faults_refused("malformed", "psbt", "its inputs require incompatible lock times"):
         locktime = document.psbt.lock_time
     if leaf is not None:
         check_lock_time(leaf, document.psbt.tx_version, locktime, [coin.sequence for coin in inputs])
     _check_refund(inputs, locktime, leaf)
-    least, most = signed_vsizes(document.unsigned_tx, inputs, wallet, leaf)
+    min_vsize, max_vsize = signed_vsizes(document.unsigned_tx, inputs, wallet, leaf)
     return Spend(
         network=wallet.network,
         version=document.psbt.tx_version,
@@ -116,58 +116,64 @@ def read_spend(
         inputs=inputs,
         outputs=outputs,
         fee_sats=_fee(inputs, outputs),
-        signed_vsize=least,
+        signed_vsize=min_vsize,
         unsigned_tx=document.unsigned_tx,
         txid=double_sha256(document.unsigned_tx),
         psbt_version=document.frame.version,
-        most_vsize=most,
-        leaf=None if leaf is None else _facts(leaf),
+        most_vsize=max_vsize,
+        leaf=None if leaf is None else _leaf_facts(leaf),
     )
 
 
-def _read_all(door: _Entry, document: Document) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
+def _read_all(
+    context: _Context, document: Document
+) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
     frame = document.frame
     if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) > MOST_SWAPS:
-        raise PsbtRefused("too-large", "psbt", f"it is about more than {MOST_SWAPS} swaps")
-    inputs = tuple(_read_input(door, i, one, frame.inputs[i]) for i, one in enumerate(document.psbt.inputs))
-    outputs = (_read_output(door, i, one) for i, one in enumerate(document.psbt.outputs))
+        raise PsbtRefused("too-large", "psbt", f"it has more than {MOST_SWAPS} swaps")
+    inputs = tuple(
+        _read_input(context, i, item, frame.inputs[i]) for i, item in enumerate(document.psbt.inputs)
+    )
+    outputs = (_read_output(context, i, item) for i, item in enumerate(document.psbt.outputs))
     return inputs, tuple(
-        proven(one, fields, door.wallet, by_recovery=door.leaf is not None) if is_about_swap(fields) else one
-        for one, fields in zip(outputs, frame.outputs, strict=True)
+        proven(item, fields, context.wallet, by_recovery=context.leaf is not None)
+        if is_about_swap(fields)
+        else item
+        for item, fields in zip(outputs, frame.outputs, strict=True)
     )
 
 
 def _check_refund(inputs: tuple[SpendInput, ...], locktime: int, leaf: Leaf | None) -> None:
-    """A refund spends nothing but lockups, and is valid once its height has come (BIP 65)."""
+    """Check that a swap refund spends only swap outputs and that its nLockTime reaches their timeouts (BIP 65)."""
     timeouts = [coin.refund.timeout for coin in inputs if coin.refund is not None]
     if not timeouts:
         return
     if len(timeouts) != len(inputs) or leaf is not None:
         raise PsbtRefused(
-            "script-path", "psbt", "a refund spends locked coins alone, and by no recovery leaf"
+            "script-path", "psbt", "a refund must spend only swap outputs, and cannot use a recovery leaf"
         )
     if not max(timeouts) <= locktime < AFTER_IS_TIME or any(coin.sequence == 0xFFFFFFFF for coin in inputs):
         raise PsbtRefused("script-path", "psbt", f"a refund must be locked until block {max(timeouts)}")
 
 
-def _facts(leaf: Leaf) -> LeafFacts:
+def _leaf_facts(leaf: Leaf) -> LeafFacts:
     return LeafFacts(leaf.name, leaf.older, leaf.after, leaf.needed, len(leaf.keys))
 
 
 def read_document(psbt: bytes, signatures: frozenset[int] = frozenset()) -> Document:
-    """Read a PSBT as far as one can without knowing the wallet.
+    """Parse a PSBT and run every check that does not need the wallet.
 
     Args:
-        signatures: the types of fields with signatures that inputs may carry.
+        signatures: the signature field types that inputs are allowed to have.
 
     Raises:
-        PsbtRefused: as `read_spend`, but for what concerns a wallet or amounts.
+        PsbtRefused: with a code from `REFUSALS`.
     """
     frame = read_frame(psbt)
     if not frame.inputs:
-        raise PsbtRefused("no-inputs", "psbt", "it spends nothing")
+        raise PsbtRefused("no-inputs", "psbt", "it has no inputs")
     if not frame.outputs:
-        raise PsbtRefused("no-outputs", "psbt", "it pays nothing")
+        raise PsbtRefused("no-outputs", "psbt", "it has no outputs")
     _check_distinct(frame.outpoints)
     for index, fields in enumerate(frame.inputs):
         _check_fields(fields, f"input {index}", signatures)
@@ -175,23 +181,27 @@ def read_document(psbt: bytes, signatures: frozenset[int] = frozenset()) -> Docu
         _check_amount(fields.get(_OUT_AMOUNT, b""), f"output {index}")
     parsed, unsigned_tx = _parse(psbt)
     if len(parsed.inputs) != len(frame.inputs) or len(parsed.outputs) != len(frame.outputs):
-        raise PsbtRefused("reading-disagreement", "psbt", "two readers count different inputs or outputs")
+        raise PsbtRefused(
+            "reading-disagreement", "psbt", "the two parsers disagree on the number of inputs or outputs"
+        )
     if frame.unsigned_tx is not None and frame.unsigned_tx != unsigned_tx:
-        raise PsbtRefused("reading-disagreement", "psbt", "the unsigned transaction reads back differently")
-    for index, one in enumerate(parsed.inputs):
-        _check_prevout(one, frame.inputs[index], frame.outpoints[index], f"input {index}")
+        raise PsbtRefused(
+            "reading-disagreement", "psbt", "the two parsers disagree on the unsigned transaction"
+        )
+    for index, psbt_in in enumerate(parsed.inputs):
+        _check_prevout(psbt_in, frame.inputs[index], frame.outpoints[index], f"input {index}")
     with faults_refused("malformed", "psbt", "it is not valid"):
         parsed.assert_valid()
     return Document(parsed, frame, unsigned_tx)
 
 
 def double_sha256(data: bytes) -> bytes:
-    """Bitcoin's hash of transactions (32 bytes, internal order)."""
+    """Return SHA256(SHA256(data)): 32 bytes, in internal byte order."""
     return sha256(sha256(data).digest()).digest()
 
 
 def _check_fields(fields: Map, where: str, signatures: frozenset[int]) -> None:
-    """The rules that need only the raw fields, checked first so that each has its own code."""
+    """Check an input's raw fields before btclib parses them, so that each fault gets its own code."""
     if {key[0] for key in fields} & _SIGNATURE_TYPES - signatures:
         raise PsbtRefused("already-signed", where, "it carries a signature already")
     if _IN_WITNESS_UTXO not in fields:
@@ -206,36 +216,42 @@ def _parse(psbt: bytes) -> tuple[Psbt, bytes]:
     from btclib_wallet.psbt import Psbt
 
     with faults_refused("malformed", "psbt", "it cannot be read"):
-        # Its rules across fields wait until ours have run, which have codes of their own.
+        # Defer btclib's cross-field validation until after our checks, which have more specific codes.
         parsed = Psbt.parse(psbt, check_validity=False)
         missing = [
-            i for i, one in enumerate(parsed.outputs) if one.script_pub_key is None or one.amount is None
+            i
+            for i, psbt_out in enumerate(parsed.outputs)
+            if psbt_out.script_pub_key is None or psbt_out.amount is None
         ]
         if missing:
             raise PsbtRefused("missing-field", f"output {missing[0]}", "it has no script or no amount")
-        # Its validity is asserted with the PSBT's own, in `read_document`.
+        # `read_document` validates the transaction along with the PSBT.
         return parsed, bytes(parsed.tx.serialize(include_witness=False, check_validity=False))
 
 
-def _check_prevout(one: PsbtIn, fields: Map, outpoint: bytes, where: str) -> None:
+def _check_prevout(psbt_in: PsbtIn, fields: Map, outpoint: bytes, where: str) -> None:
     with faults_refused("malformed", where, "its previous output cannot be read"):
-        if one.prev_out.serialize() != outpoint:
-            raise PsbtRefused("reading-disagreement", where, "two readers see different coins spent")
-        assert one.witness_utxo is not None
-        if bytes(one.witness_utxo.serialize()) != fields[_IN_WITNESS_UTXO]:
-            raise PsbtRefused("non-canonical", where, "its previous output reads back differently")
-        if one.non_witness_utxo is not None and not _is_spent_output(one, one.non_witness_utxo):
-            raise PsbtRefused("prevout-mismatch", where, "its previous transaction tells of another output")
+        if psbt_in.prev_out.serialize() != outpoint:
+            raise PsbtRefused("reading-disagreement", where, "the two parsers disagree on its outpoint")
+        assert psbt_in.witness_utxo is not None
+        if bytes(psbt_in.witness_utxo.serialize()) != fields[_IN_WITNESS_UTXO]:
+            raise PsbtRefused("non-canonical", where, "its witness UTXO is not canonically encoded")
+        if psbt_in.non_witness_utxo is not None and not _is_spent_output(psbt_in, psbt_in.non_witness_utxo):
+            raise PsbtRefused(
+                "prevout-mismatch",
+                where,
+                "its previous transaction does not match its outpoint or witness UTXO",
+            )
 
 
-def _is_spent_output(one: PsbtIn, previous: Tx) -> bool:
+def _is_spent_output(psbt_in: PsbtIn, previous: Tx) -> bool:
     txid = double_sha256(bytes(previous.serialize(include_witness=False)))
-    vout = one.output_index or 0
+    vout = psbt_in.output_index or 0
     return (
-        txid[::-1] == one.previous_tx_id
+        txid[::-1] == psbt_in.previous_tx_id
         and vout < len(previous.vout)
-        and one.witness_utxo is not None
-        and previous.vout[vout].serialize() == one.witness_utxo.serialize()
+        and psbt_in.witness_utxo is not None
+        and previous.vout[vout].serialize() == psbt_in.witness_utxo.serialize()
     )
 
 
@@ -247,71 +263,73 @@ def _check_distinct(outpoints: tuple[bytes, ...]) -> None:
         seen.add(outpoint)
 
 
-def _read_input(door: _Entry, index: int, one: PsbtIn, fields: Map) -> SpendInput:
+def _read_input(context: _Context, index: int, psbt_in: PsbtIn, fields: Map) -> SpendInput:
     where = f"input {index}"
-    assert one.witness_utxo is not None
-    script = bytes(one.witness_utxo.script_pub_key.script)
-    refund = locked_in(fields, script, door.wallet, where) if TERMS in fields else None
-    path = _own_path(door, one, script, where) if refund is None else WalletPath(SWAPS, refund.index)
+    assert psbt_in.witness_utxo is not None
+    script = bytes(psbt_in.witness_utxo.script_pub_key.script)
+    refund = locked_in(fields, script, context.wallet, where) if TERMS in fields else None
+    path = _own_path(context, psbt_in, script, where) if refund is None else WalletPath(SWAPS, refund.index)
     return SpendInput(
-        outpoint=OutPoint(one.previous_tx_id[::-1], one.output_index or 0),
-        amount_sats=_amount(one.witness_utxo.value, where),
+        outpoint=OutPoint(psbt_in.previous_tx_id[::-1], psbt_in.output_index or 0),
+        amount_sats=_amount(psbt_in.witness_utxo.value, where),
         script_pubkey=script,
-        sequence=0xFFFFFFFF if one.sequence is None else one.sequence,
-        sighash_type=SIGHASH_DEFAULT if one.sig_hash_type is None else int(one.sig_hash_type),
+        sequence=0xFFFFFFFF if psbt_in.sequence is None else psbt_in.sequence,
+        sighash_type=SIGHASH_DEFAULT if psbt_in.sig_hash_type is None else int(psbt_in.sig_hash_type),
         path=path,
         refund=refund,
     )
 
 
-def _own_path(door: _Entry, one: PsbtIn, script: bytes, where: str) -> WalletPath:
-    path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
+def _own_path(context: _Context, psbt_in: PsbtIn, script: bytes, where: str) -> WalletPath:
+    path = claimed_path(context.wallet, psbt_in.taproot_hd_key_paths, where)
     if path is None:
-        path = door.find(script)
-    elif door.wallet.script(path) != script:
-        raise PsbtRefused("wrong-derivation", where, f"the wallet's script at {path} is another")
-    elif not door.within_gap(path, further=FURTHER):
-        raise PsbtRefused("input-beyond-gap", where, f"{path} is further ahead than the wallet looks")
+        path = context.find(script)
+    elif context.wallet.script(path) != script:
+        raise PsbtRefused(
+            "wrong-derivation", where, f"its script is not the one that the wallet derives at {path}"
+        )
+    elif not context.within_gap(path, further=FURTHER):
+        raise PsbtRefused("input-beyond-gap", where, f"{path} is too far beyond the wallet's gap limit")
     if path is None:
         raise PsbtRefused(
-            "foreign-input", where, "this wallet does not derive its script, as far as it looks"
+            "foreign-input", where, "its script is not among the wallet's addresses within the gap limit"
         )
-    if one.taproot_internal_key not in (b"", door.wallet.internal_key(path)):
+    if psbt_in.taproot_internal_key not in (b"", context.wallet.internal_key(path)):
         raise PsbtRefused("wrong-derivation", where, "its internal key is not the wallet's")
-    _check_leaves(door.wallet, path, one, where)
+    _check_leaves(context.wallet, path, psbt_in, where)
     return path
 
 
-def _check_leaves(wallet: PublicWallet, path: WalletPath, one: PsbtIn, where: str) -> None:
-    """What the PSBT says of script leaves must be what the wallet registered."""
-    if not one.taproot_leaf_scripts and not one.taproot_merkle_root:
+def _check_leaves(wallet: PublicWallet, path: WalletPath, psbt_in: PsbtIn, where: str) -> None:
+    """Check that an input's merkle root and leaf scripts are those that the wallet registered."""
+    if not psbt_in.taproot_leaf_scripts and not psbt_in.taproot_merkle_root:
         return
     if not wallet.leaves:
         raise PsbtRefused("script-path", where, "it names script leaves; this wallet has none")
-    if one.taproot_merkle_root not in (b"", wallet.merkle_root(path)):
+    if psbt_in.taproot_merkle_root not in (b"", wallet.merkle_root(path)):
         raise PsbtRefused("unknown-leaf", where, "its merkle root is not the wallet's")
-    if one.taproot_leaf_scripts:
+    if psbt_in.taproot_leaf_scripts:
         known = {leaf.control_block: (leaf.script, LEAF_VERSION) for leaf in wallet.leaves_at(path)}
-        if any(known.get(control) != leaf for control, leaf in one.taproot_leaf_scripts.items()):
+        if any(known.get(control) != leaf for control, leaf in psbt_in.taproot_leaf_scripts.items()):
             raise PsbtRefused("unknown-leaf", where, "it names a leaf that this wallet has not registered")
 
 
-def _read_output(door: _Entry, index: int, one: PsbtOut) -> SpendOutput:
+def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutput:
     where = f"output {index}"
-    assert one.script_pub_key is not None
-    assert one.amount is not None
-    script = bytes(one.script_pub_key)
+    assert psbt_out.script_pub_key is not None
+    assert psbt_out.amount is not None
+    script = bytes(psbt_out.script_pub_key)
     if node_of(script):
         raise PsbtRefused(
-            "bad-output", where, "its script can never be spent, and would pass for a Lightning node"
+            "bad-output", where, "its script is unspendable and could be mistaken for a Lightning node ID"
         )
-    claims = _claims_wallet(door.wallet, one)
-    path = _check_claim(door, one, script, where) if claims else door.find(script)
+    claims = _claims_wallet(context.wallet, psbt_out)
+    path = _check_claim(context, psbt_out, script, where) if claims else context.find(script)
     with faults_refused("bad-output", where, "its script cannot be read"):
-        kind, address = describe_script(script, door.wallet.network)
+        kind, address = describe_script(script, context.wallet.network)
     return SpendOutput(
         index=index,
-        amount_sats=_amount(one.amount, where),
+        amount_sats=_amount(psbt_out.amount, where),
         script_pubkey=script,
         address=address,
         script_type=kind,
@@ -320,26 +338,26 @@ def _read_output(door: _Entry, index: int, one: PsbtOut) -> SpendOutput:
     )
 
 
-def _claims_wallet(wallet: PublicWallet, one: PsbtOut) -> bool:
-    origins = [origin for _, origin in one.taproot_hd_key_paths.values()]
-    return claims_wallet(wallet, [*origins, *one.hd_key_paths.values()])
+def _claims_wallet(wallet: PublicWallet, psbt_out: PsbtOut) -> bool:
+    origins = [origin for _, origin in psbt_out.taproot_hd_key_paths.values()]
+    return claims_wallet(wallet, [*origins, *psbt_out.hd_key_paths.values()])
 
 
-def _check_claim(door: _Entry, one: PsbtOut, script: bytes, where: str) -> WalletPath:
-    path = claimed_path(door.wallet, one.taproot_hd_key_paths, where)
-    if path is None or door.wallet.script(path) != script:
+def _check_claim(context: _Context, psbt_out: PsbtOut, script: bytes, where: str) -> WalletPath:
+    path = claimed_path(context.wallet, psbt_out.taproot_hd_key_paths, where)
+    if path is None or context.wallet.script(path) != script:
         raise PsbtRefused("foreign-change", where, "it claims to be the wallet's own and is not")
-    if not door.within_gap(path):
-        raise PsbtRefused("change-beyond-gap", where, f"{path} is further ahead than the wallet looks")
-    tree = {leaf.script for leaf in door.wallet.leaves_at(path)} if one.taproot_tree else set()
-    other_tree = any(script not in tree for _, _, script in one.taproot_tree)
-    if other_tree or one.taproot_internal_key not in (b"", door.wallet.internal_key(path)):
+    if not context.within_gap(path):
+        raise PsbtRefused("change-beyond-gap", where, f"{path} is beyond the wallet's gap limit")
+    tree = {leaf.script for leaf in context.wallet.leaves_at(path)} if psbt_out.taproot_tree else set()
+    other_tree = any(script not in tree for _, _, script in psbt_out.taproot_tree)
+    if other_tree or psbt_out.taproot_internal_key not in (b"", context.wallet.internal_key(path)):
         raise PsbtRefused("wrong-derivation", where, "its internal key or script tree is not the wallet's")
     return path
 
 
 def _check_amount(raw: bytes, where: str) -> None:
-    """Refuse an amount field (8 bytes, signed) out of range; one of another length is not ours to judge."""
+    """Refuse an amount field (8 bytes, signed) that is out of range. btclib checks the field's length."""
     _amount(int.from_bytes(raw[:8], "little", signed=True), where)
 
 
@@ -353,7 +371,9 @@ def _fee(inputs: tuple[SpendInput, ...], outputs: tuple[SpendOutput, ...]) -> in
     spent = sum(coin.amount_sats for coin in inputs)
     paid = sum(output.amount_sats for output in outputs)
     if max(spent, paid) > MAX_MONEY_SATS:
-        raise PsbtRefused("amount-range", "psbt", "its amounts add up to more than there is")
+        raise PsbtRefused("amount-range", "psbt", "its amounts total more than 21 million BTC")
     if paid > spent:
-        raise PsbtRefused("outputs-exceed-inputs", "psbt", f"it pays {paid - spent} sat more than it spends")
+        raise PsbtRefused(
+            "outputs-exceed-inputs", "psbt", f"its outputs exceed its inputs by {paid - spent} sat"
+        )
     return spent - paid

@@ -1,46 +1,46 @@
-"""Why a PSBT is not signed: every code there is, and the exception that carries one.
+"""The codes for refusing a PSBT, and the exception that carries them.
 
-A refusal names the place and the reason in one sentence. Codes are stable and go over the wire; texts are for
-people and may hold a library's own words, cut short and made printable.
+A refusal gives the location and the reason in one sentence. Codes are stable and are sent to peers. Texts are
+for people and may include a library's error message, truncated and made printable.
 """
 
 from msgspec import Struct
 
 REFUSALS = {
     # the frame
-    "too-large": "more bytes, inputs or outputs than a node reads",
+    "too-large": "the PSBT exceeds the limit on bytes, inputs or outputs",
     "malformed": "not a PSBT, or a broken one",
     "trailing-bytes": "bytes after the end of the PSBT",
-    "non-canonical": "a number or a transaction that is not written in its one canonical way",
-    "duplicate-key": "one key twice in one map",
+    "non-canonical": "a number or transaction that is not canonically encoded",
+    "duplicate-key": "a duplicate key in a map",
     "psbt-version": "neither version 0 nor version 2",
-    "missing-field": "a field without which there is no transaction",
-    "reading-disagreement": "our own reading and the library's differ",
+    "missing-field": "a required field is missing",
+    "reading-disagreement": "our parser and btclib disagree",
     # the inputs
-    "no-inputs": "nothing is spent",
-    "duplicate-input": "one coin twice",
+    "no-inputs": "the transaction has no inputs",
+    "duplicate-input": "the same UTXO is spent twice",
     "missing-prevout": "an input without its witness UTXO",
-    "prevout-mismatch": "the full previous transaction is another, or tells of another amount or script",
+    "prevout-mismatch": "the previous transaction does not match the outpoint, amount or script",
     "already-signed": "an input that carries a signature, final or not",
-    "script-path": "an input that speaks of script leaves, of which this wallet has none",
+    "script-path": "an input with script leaves in a wallet that has none, or an invalid swap refund",
     "unknown-leaf": "a script leaf, or a merkle root, that this wallet has not registered",
-    "lock-time": "a recovery leaf whose lock time the transaction can never reach",
+    "lock-time": "the transaction does not satisfy the recovery leaf's lock time",
     "musig2-fields": "MuSig2 fields (BIP 373) that are half-filled, malformed or contradict one another",
     "sighash-type": "a sighash type other than absent, DEFAULT or ALL",
     "foreign-input": "an input that this wallet does not derive",
-    "input-beyond-gap": "an input that is the wallet's, much further ahead than the wallet looks",
+    "input-beyond-gap": "a wallet input that is too far beyond the gap limit",
     "wrong-derivation": "a derivation field, internal key or path that is not what the wallet derives",
     # the outputs
-    "no-outputs": "nothing is paid",
+    "no-outputs": "the transaction has no outputs",
     "foreign-change": "an output that claims to be the wallet's and is not",
-    "change-beyond-gap": "an output that is the wallet's, further ahead than the wallet looks",
+    "change-beyond-gap": "a wallet output that is beyond the gap limit",
     "bad-output": "an output script that cannot be read",
     # the amounts
-    "amount-range": "an amount below zero or above all bitcoin there will be",
-    "outputs-exceed-inputs": "more is paid than is spent",
+    "amount-range": "an amount below zero or above 21 million BTC",
+    "outputs-exceed-inputs": "the outputs exceed the inputs",
     # the signatures
-    "sighash-disagreement": "two libraries do not agree on what is to be signed",
-    "sighash-failed": "a library could not say what is to be signed",
+    "sighash-disagreement": "btclib and wally compute different sighashes",
+    "sighash-failed": "a library failed to compute a sighash",
     "output-key": "the tweaks, or a control block, do not lead to the output key",
     "wrong-signature": "a signature that does not verify",
     "wrong-final": "a final transaction that is not the one asked for",
@@ -50,11 +50,11 @@ _LONGEST_TEXT = 160
 
 
 class PsbtRefused(Exception):
-    """A PSBT that we do not sign, with a stable code for programs and one sentence for people.
+    """A PSBT was refused, with a stable code for programs and a sentence for people.
 
     Attributes:
-        code: a key of `REFUSALS`; safe to send to others.
-        where: the place, such as "psbt", "input 3" or "output 0".
+        code: a key of `REFUSALS`, safe to send to peers.
+        where: the location, such as "psbt", "input 3" or "output 0".
         text: what is wrong, in one sentence.
     """
 
@@ -70,7 +70,7 @@ class PsbtRefused(Exception):
 
 
 class faults_refused(Struct):  # noqa: N801
-    """Turns whatever a library raises on bad input into a refusal, except running out of memory."""
+    """A context manager that converts any exception except MemoryError into `PsbtRefused`."""
 
     code: str
     where: str
@@ -81,9 +81,9 @@ class faults_refused(Struct):  # noqa: N801
 
     def __exit__(self, kind: object, fault: BaseException | None, trace: object) -> None:
         if isinstance(fault, Exception) and not isinstance(fault, PsbtRefused | MemoryError):
-            raise PsbtRefused(self.code, self.where, f"{self.text}: {_in_print(fault)}") from fault
+            raise PsbtRefused(self.code, self.where, f"{self.text}: {_printable(fault)}") from fault
 
 
-def _in_print(fault: Exception) -> str:
-    words = f"{type(fault).__name__} {fault}"[:_LONGEST_TEXT]
-    return "".join(letter if " " <= letter <= "~" else "?" for letter in words)
+def _printable(fault: Exception) -> str:
+    message = f"{type(fault).__name__} {fault}"[:_LONGEST_TEXT]
+    return "".join(char if " " <= char <= "~" else "?" for char in message)

@@ -1,4 +1,4 @@
-"""Addresses and output scripts, each checked against its network."""
+"""Conversion between addresses and output scripts, with network checks."""
 
 import re
 from functools import lru_cache
@@ -12,15 +12,15 @@ _PAY_TO_ANCHOR = bytes.fromhex("51024e73")
 _LONGEST_ADDRESS = 100
 _URI = re.compile(r"bitcoin:([^?#]*)", re.IGNORECASE)
 _PREFIX = {Network.MAINNET: "bc", Network.TESTNET4: "tb", Network.SIGNET: "tb", Network.REGTEST: "bcrt"}
-"""How the addresses of witness programs begin (BIP 173)."""
+"""The bech32 human-readable part for each network (BIP 173)."""
 _WITNESS = {22: b"\x00\x14", 34: b"\x51\x20"}
-"""How the scripts begin that nearly everybody pays, by their length: P2WPKH and P2TR."""
-_LONGEST_KEPT = 42
-"""The longest script whose description is kept: that of a witness program, so that memory stays small."""
+"""The prefixes of the most common scripts, P2WPKH and P2TR, by script length."""
+_LONGEST_CACHED = 42
+"""The longest script whose description is cached: the maximum witness program, which bounds memory use."""
 
 
 def script_type(script: bytes) -> str:
-    """The kind of an output script; `SpendOutput` lists them."""
+    """Return the type of an output script, as listed for `SpendOutput.script_type`."""
     if script[:1] == bytes([_OP_RETURN]):
         return "nulldata"
     if script == _PAY_TO_ANCHOR:
@@ -34,8 +34,8 @@ def script_type(script: bytes) -> str:
 
 
 def script_to_address(script: bytes, network: Network) -> str | None:
-    """The address of an output script on a network, or None if it has none."""
-    if script[:2] == _WITNESS.get(len(script)):  # a hundred times as fast
+    """Return the address of an output script on `network`, or None if it has no address."""
+    if script[:2] == _WITNESS.get(len(script)):  # wally is a hundred times faster
         return str(wallycore.addr_segwit_from_bytes(script, _PREFIX[network], 0))
     from btclib.script import script_pub_key as btclib_script
 
@@ -45,36 +45,36 @@ def script_to_address(script: bytes, network: Network) -> str | None:
 
 
 def describe_script(script: bytes, network: Network) -> tuple[str, str | None]:
-    """`script_type` and `script_to_address` in one; for short scripts remembered, since most are paid again."""
-    return _remembered(script, network) if len(script) <= _LONGEST_KEPT else _described(script, network)
+    """Return an output script's type and address. Results for short scripts are cached."""
+    return _describe_cached(script, network) if len(script) <= _LONGEST_CACHED else _describe(script, network)
 
 
-def _described(script: bytes, network: Network) -> tuple[str, str | None]:
+def _describe(script: bytes, network: Network) -> tuple[str, str | None]:
     return script_type(script), script_to_address(script, network)
 
 
-_remembered = lru_cache(maxsize=4096)(_described)
+_describe_cached = lru_cache(maxsize=4096)(_describe)
 
 
 def address_in(text: str) -> str:
-    """The address in a `bitcoin:` URI, as codes and payment pages give it (BIP 21); any other text as it is."""
-    found = _URI.match(text.strip())
-    return text.strip() if found is None else found[1]
+    """Return the address in a `bitcoin:` URI (BIP 21), or `text` stripped of whitespace if it is not a URI."""
+    match = _URI.match(text.strip())
+    return text.strip() if match is None else match[1]
 
 
 def address_to_script(address: str, network: Network) -> bytes:
-    """The output script an address stands for, or the one in a `bitcoin:` URI.
+    """Return the output script for an address or a `bitcoin:` URI.
 
     Raises:
-        ValueError: not an address, or one of another network. (Test networks other than regtest share their
-            addresses; nobody can tell them apart.)
+        ValueError: the address is invalid or for another network. Testnet and signet addresses share a format
+        and cannot be told apart.
     """
     text = address_in(address)
-    return _quickly(text, network) or _script_in(text, network)
+    return _common_script(text, network) or _parse_address(text, network)
 
 
-def _quickly(text: str, network: Network) -> bytes:
-    """The script of an address as nearly everybody has one; empty for any other text, which is then read with care."""
+def _common_script(text: str, network: Network) -> bytes:
+    """Return the script of a P2WPKH or P2TR address, or empty bytes if `text` needs the general parser."""
     if not text.lower().startswith(f"{_PREFIX[network]}1"):
         return b""
     try:
@@ -85,7 +85,7 @@ def _quickly(text: str, network: Network) -> bytes:
     return script if known else b""
 
 
-def _script_in(text: str, network: Network) -> bytes:
+def _parse_address(text: str, network: Network) -> bytes:
     from btclib.exceptions import BTClibTypeError, BTClibValueError
     from btclib.script import script_pub_key as btclib_script
 
@@ -95,7 +95,7 @@ def _script_in(text: str, network: Network) -> bytes:
         script = bytes(btclib_script.ScriptPubKey.from_address(text).script)
     except (BTClibValueError, BTClibTypeError, ValueError) as fault:
         raise ValueError(f"that is not a Bitcoin address: {fault}") from fault
-    # Written again for our network it must be the same text; bech32 may come in capitals, as in QR codes.
+    # Encoding the script for our network must reproduce the text. Bech32 may be upper case, as in QR codes.
     if script_to_address(script, network) not in (text, text.lower()):
-        raise ValueError(f"that address is not one of {network.value}")
+        raise ValueError(f"that address is not for {network.value}")
     return script

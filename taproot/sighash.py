@@ -1,7 +1,7 @@
-"""What is to be signed for each input: BIP 341's message, by two libraries that must agree byte for byte.
+"""Computes each input's BIP 341 sighash with two libraries, which must agree.
 
-btclib hashes the `Spend` that policy judged; wally reads the PSBT's own bytes and hashes those. A fault in either
-reader or either hasher therefore ends in a refusal, not in a signature of something else.
+btclib hashes the `Spend` that policy evaluated, and wally parses and hashes the PSBT's bytes. A bug in either
+parser or hasher therefore causes a refusal, not a signature over something else.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,20 +24,20 @@ _LEAF_EXTENSION = b"\x00" + b"\xff" * 4
 def signing_tasks(
     psbt: bytes, spend: Spend, wallet: PublicWallet, leaf: Leaf | None = None
 ) -> tuple[SigningTask, ...]:
-    """The signatures that this spend needs, one task per input, in order.
+    """Return one signing task per input, in order.
 
     Args:
-        psbt: the bytes that `spend` was read from.
-        leaf: the registered leaf by which it is signed; None for the key path.
+        psbt: the bytes that `spend` was parsed from.
+        leaf: the registered leaf to spend by, or None for the key path.
 
     Raises:
-        PsbtRefused: "sighash-disagreement", "sighash-failed", or "output-key".
+        PsbtRefused: "sighash-disagreement", "sighash-failed" or "output-key".
     """
     leaves = [_leaf_of(index, coin, wallet, leaf) for index, coin in enumerate(spend.inputs)]
     sighashes = agreed_sighashes(psbt, spend, leaves)
     return tuple(
-        _task(index, coin, sighash, wallet, leaf, found)
-        for index, (coin, sighash, found) in enumerate(zip(spend.inputs, sighashes, leaves, strict=True))
+        _task(index, coin, sighash, wallet, leaf, tap_leaf)
+        for index, (coin, sighash, tap_leaf) in enumerate(zip(spend.inputs, sighashes, leaves, strict=True))
     )
 
 
@@ -48,22 +48,22 @@ def _path_of(index: int, coin: SpendInput) -> WalletPath:
 
 
 def _leaf_of(index: int, coin: SpendInput, wallet: PublicWallet, leaf: Leaf | None) -> TapLeaf | None:
-    """The leaf at one input, proven under the output key that is spent, as a verifier would (BIP 341)."""
+    """Return the leaf that an input spends by (None for the key path), verifying its control block (BIP 341)."""
     if coin.refund is not None:
-        found = lockup_of(coin.refund, wallet).refund
+        tap_leaf = lockup_of(coin.refund, wallet).refund
     elif leaf is not None:
-        found = wallet.leaf_at(_path_of(index, coin), leaf)
+        tap_leaf = wallet.leaf_at(_path_of(index, coin), leaf)
     else:
         return None
-    control = found.control_block
-    root = root_of(leaf_hash(found.script), control[33:])
+    control = tap_leaf.control_block
+    root = root_of(leaf_hash(tap_leaf.script), control[33:])
     output = TweakContext.start(Point.from_xonly(control[1:33])).apply(
         tap_tweak(Point.from_xonly(control[1:33]), root)
     )
     parity = 0 if output.Q.has_even_y() else 1
     if output_script(output.xonly()) != coin.script_pubkey or control[0] != LEAF_VERSION | parity:
         raise PsbtRefused("output-key", f"input {index}", "the control block leads to another output key")
-    return found
+    return tap_leaf
 
 
 def _task(
@@ -72,53 +72,51 @@ def _task(
     sighash: bytes,
     wallet: PublicWallet,
     leaf: Leaf | None,
-    found: TapLeaf | None,
+    tap_leaf: TapLeaf | None,
 ) -> SigningTask:
     path = _path_of(index, coin)
     if coin.refund is not None:
         return SigningTask(
-            index, sighash, coin.sighash_type, lockup_of(coin.refund, wallet).tweaks, path, found
+            index, sighash, coin.sighash_type, lockup_of(coin.refund, wallet).tweaks, path, tap_leaf
         )
-    if leaf is None or found is None:
+    if leaf is None or tap_leaf is None:
         if output_script(wallet.tweaked(path).xonly()) != coin.script_pubkey:
             raise PsbtRefused("output-key", f"input {index}", "the tweaks lead to another output key")
         return SigningTask(index, sighash, coin.sighash_type, wallet.tweaks(path), path)
     tweaks: tuple[Tweak, ...] = ()
     if not leaf.is_multi:
         tweaks = leaf.keys[0].child(path)[1]
-        if TweakContext.start(leaf.keys[0].key.point).apply_all(tweaks).xonly() != found.keys[0]:
-            raise PsbtRefused(
-                "output-key", f"input {index}", "the tweaks lead to another key than the leaf's"
-            )
-    return SigningTask(index, sighash, coin.sighash_type, tweaks, path, found)
+        if TweakContext.start(leaf.keys[0].key.point).apply_all(tweaks).xonly() != tap_leaf.keys[0]:
+            raise PsbtRefused("output-key", f"input {index}", "the tweaks do not lead to the leaf's key")
+    return SigningTask(index, sighash, coin.sighash_type, tweaks, path, tap_leaf)
 
 
 def agreed_sighashes(
     psbt: bytes, spend: Spend, leaves: Sequence[TapLeaf | None] | None = None
 ) -> tuple[bytes, ...]:
-    """The sighash (32 bytes) of each input, computed twice.
+    """Return each input's sighash (32 bytes), computed by both btclib and wally.
 
     Args:
-        leaves: for each input the leaf by which it is spent, or None for the key path (as everywhere by default).
+        leaves: the leaf that each input is spent by, or None for the key path (the default).
 
     Raises:
-        PsbtRefused: the two differ, or one of them has no answer.
+        PsbtRefused: the libraries disagree, or one of them fails.
     """
-    ways = leaves or [None] * len(spend.inputs)
+    input_leaves = leaves or [None] * len(spend.inputs)
     with faults_refused("sighash-failed", "psbt", "btclib cannot hash it"):
         first = btclib_sighashes(
             spend.unsigned_tx,
             [(coin.amount_sats, coin.script_pubkey) for coin in spend.inputs],
             {index: coin.sighash_type for index, coin in enumerate(spend.inputs)},
-            {index: leaf.hash for index, leaf in enumerate(ways) if leaf is not None},
+            {index: leaf.hash for index, leaf in enumerate(input_leaves) if leaf is not None},
         )
     with faults_refused("sighash-failed", "psbt", "wally cannot hash it"):
-        scripts = {index: leaf.script for index, leaf in enumerate(ways) if leaf is not None}
+        scripts = {index: leaf.script for index, leaf in enumerate(input_leaves) if leaf is not None}
         second = wally_sighashes(psbt, range(len(spend.inputs)), scripts)
-    for index, (one, other) in enumerate(zip(first, second, strict=True)):
-        if one != other or len(one) != 32:
+    for index, (by_btclib, by_wally) in enumerate(zip(first, second, strict=True)):
+        if by_btclib != by_wally or len(by_btclib) != 32:
             raise PsbtRefused(
-                "sighash-disagreement", f"input {index}", "two libraries differ on what is to be signed"
+                "sighash-disagreement", f"input {index}", "btclib and wally compute different sighashes"
             )
     return first
 
@@ -129,18 +127,18 @@ def btclib_sighashes(
     sighash_types: Mapping[int, int],
     leaf_hashes: Mapping[int, bytes] | None = None,
 ) -> tuple[bytes, ...]:
-    """BIP 341's message (32 bytes) of some inputs, by btclib.
+    """Return the BIP 341 sighashes (32 bytes) of the selected inputs, computed by btclib.
 
     Args:
-        prevouts: amount and script of every coin spent.
-        sighash_types: for each input index that is asked about, its type; the answers come in that order.
-        leaf_hashes: for inputs spent by a script leaf, its hash (BIP 342).
+        prevouts: the amount and script of every spent output.
+        sighash_types: the sighash type by index of each input to hash. Results are in the same order.
+        leaf_hashes: the leaf hash (BIP 342) by index of each input spent by a script path.
     """
     from btclib.script import sig_hash
     from btclib.script.sig_hash import PrecomputedTxData
     from btclib.tx import Tx, TxOut
 
-    # Both were found valid when they were read (`read_spend`).
+    # `read_spend` has already validated the transaction and the spent outputs.
     tx = Tx.parse(unsigned_tx, check_validity=False)
     spent = [TxOut(amount_sats, script, check_validity=False) for amount_sats, script in prevouts]
     # Hashed once for all inputs: the library's per-input helper would do it again for each, which is quadratic.
@@ -166,13 +164,13 @@ def btclib_sighashes(
 def wally_sighashes(
     psbt: bytes, indices: Sequence[int], scripts: Mapping[int, bytes] | None = None
 ) -> tuple[bytes, ...]:
-    """BIP 341's message (32 bytes) of some inputs of a PSBT, read and hashed by wally alone.
+    """Return the BIP 341 sighashes (32 bytes) of the inputs at `indices`, parsed and computed by wally alone.
 
     Args:
-        scripts: for inputs spent by a script leaf, the tapscript.
+        scripts: the tapscript by index of each input spent by a script path.
     """
     by_leaf = scripts or {}
-    # The frame has been read before, because wally ignores trailing bytes.
+    # wally ignores trailing bytes, but `read_frame` has already rejected them.
     parsed: Any = wallycore.psbt_from_bytes(psbt, wallycore.WALLY_PSBT_PARSE_FLAG_STRICT)
     wallycore.psbt_signing_cache_enable(parsed, 0)
     tx: Any = wallycore.psbt_extract(parsed, wallycore.WALLY_PSBT_EXTRACT_NON_FINAL)

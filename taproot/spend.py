@@ -1,7 +1,7 @@
-"""What is being signed, as plain values: the facts of one transaction, read once and checked at the door.
+"""Immutable values that describe a transaction, parsed and validated once by `read_spend`.
 
-Nothing here touches a library or computes more than a sum. `policy` judges these values, and the sighashes
-are made from the same values, so that what was judged is what gets signed.
+This module uses no Bitcoin library and computes only sums. Policy evaluation and the sighashes both use these
+values, so what policy approved is what gets signed.
 """
 
 from enum import Enum
@@ -19,7 +19,7 @@ SIGHASH_ALL = 0x01
 
 
 class Network(Enum):
-    """The Bitcoin network a wallet lives on. Addresses of one are never accepted on another."""
+    """The Bitcoin network of a wallet. Addresses for another network are rejected."""
 
     MAINNET = "mainnet"
     TESTNET4 = "testnet4"
@@ -28,7 +28,7 @@ class Network(Enum):
 
 
 class OutPoint(Struct, frozen=True, order=True):
-    """One output of an earlier transaction. `txid` is 32 bytes in internal order: as hashed, not as shown."""
+    """A reference to a transaction output. `txid` is 32 bytes in internal byte order, not display order."""
 
     txid: bytes
     vout: int
@@ -38,7 +38,7 @@ class OutPoint(Struct, frozen=True, order=True):
 
 
 class WalletPath(Struct, frozen=True, order=True):
-    """Which of the wallet's addresses: branch 0 receives, branch 1 takes change."""
+    """The derivation path of a wallet address. Branch 0 is receive and branch 1 is change."""
 
     branch: int
     index: int
@@ -48,18 +48,18 @@ class WalletPath(Struct, frozen=True, order=True):
 
 
 NODE = b"\xff"
-"""Before a Lightning node's key, where it stands as a payee among scripts. No output that is read looks like that."""
+"""The prefix that marks a payee as a Lightning node ID rather than a script. Outputs of this form are refused."""
 
 
 def node_of(payee: bytes) -> bytes:
-    """The Lightning node's key (33 bytes) that a payee is; empty for a script."""
+    """Return the Lightning node ID (33 bytes) in `payee`, or empty bytes if the payee is a script."""
     return payee[1:] if len(payee) == 34 and payee.startswith(NODE) else b""
 
 
 class Invoice(Struct, frozen=True):
-    """A Lightning invoice (BOLT 11) that the node `payee` (33 bytes) signed. Nothing proves its `words`.
+    """A Lightning invoice (BOLT 11) signed by the node `payee` (33 bytes).
 
-    `amount_sats` is rounded up, and 0 where it names none.
+    `words` is its unverified description. `amount_sats` is rounded up, and is 0 if the invoice has no amount.
     """
 
     text: str
@@ -73,13 +73,15 @@ class Invoice(Struct, frozen=True):
 
 
 class Swap(Struct, frozen=True):
-    """Coins that a provider takes with an invoice's preimage, or the wallet takes back from block `timeout` on.
+    """The terms of a submarine swap.
+
+    The provider claims the coins with the invoice's preimage, or the wallet refunds them from block `timeout`.
 
     Attributes:
-        provider: its key, 33 bytes.
-        index: of the wallet's key, on branch 2.
-        is_sized: the claim demands a preimage of 32 bytes.
-        is_joint: the internal key is the aggregate of both keys; else it is the point without a secret.
+        provider: the provider's public key, 33 bytes.
+        index: the index of the wallet's refund key on branch 2.
+        is_sized: True if the claim script requires a 32-byte preimage.
+        is_joint: True if the internal key aggregates both keys, False if it is the BIP 341 NUMS point.
     """
 
     invoice: Invoice
@@ -91,16 +93,16 @@ class Swap(Struct, frozen=True):
 
 
 class Unproven(Struct, frozen=True):
-    """Why an output that says it is a swap is none: a policy's tag without `policy-`, and a sentence."""
+    """The reason that a swap proof failed: a policy tag without its `policy-` prefix, and a sentence."""
 
     code: str
     text: str
 
 
 class SpendInput(Struct, frozen=True):
-    """A coin to be spent. `path` is set exactly if the wallet itself derives `script_pubkey`.
+    """A transaction input. `path` is set if and only if the wallet can derive the key for `script_pubkey`.
 
-    A coin that was locked in a swap has that in `refund`, and the path of the wallet's key in it.
+    For a swap output being refunded, `refund` holds the swap and `path` is the path of the refund key.
     """
 
     outpoint: OutPoint
@@ -113,13 +115,18 @@ class SpendInput(Struct, frozen=True):
 
 
 class SpendOutput(Struct, frozen=True):
-    """A payment or change. `path` is set exactly if the wallet itself derives `script_pubkey`.
+    """A payment or change output.
 
-    `claims_wallet` says that the PSBT calls the output the wallet's own; that alone proves nothing.
-    `address` is None where the script has no address (such as OP_RETURN). `script_type` is one of "p2pk",
-    "p2ms", "p2pkh", "p2sh", "p2wpkh", "p2wsh", "p2tr", "p2a", "witness_unknown", "nulldata", "nonstandard".
-    `swap` is set where the output is proven to be one, `unproven` where a proof fails. `said_height` is the newest
-    block by the word of the proof's maker. `settled` are the payment hashes of earlier swaps whose preimages it shows.
+    Attributes:
+        address: None if the script has no address (such as OP_RETURN).
+        script_type: "p2pk", "p2ms", "p2pkh", "p2sh", "p2wpkh", "p2wsh", "p2tr", "p2a", "witness_unknown",
+        "nulldata" or "nonstandard".
+        path: set if and only if the wallet derives `script_pubkey`.
+        claims_wallet: True if the PSBT claims that the output is the wallet's, which alone proves nothing.
+        swap: set if the output has a valid swap proof.
+        unproven: set if its swap proof failed.
+        said_height: the chain height that the proof's author claims.
+        settled: the payment hashes of earlier swaps whose preimages the proof includes.
     """
 
     index: int
@@ -136,14 +143,14 @@ class SpendOutput(Struct, frozen=True):
 
     @property
     def payee(self) -> bytes:
-        """Who is paid: the script, or for a swap `NODE` and the key of the invoice's node."""
+        """The recipient: the output script, or for a swap `NODE` followed by the invoice's node ID."""
         return self.script_pubkey if self.swap is None else NODE + self.swap.invoice.payee
 
 
 class LeafFacts(Struct, frozen=True):
-    """By which recovery leaf a spend is to be made: its name, its lock time, and how many keys of how many sign.
+    """The recovery leaf that a spend uses: its name, its timelock, and its threshold (`needed` of `keys`).
 
-    `older` and `after` are as in `taproot.Leaf`; 0 where there is no such lock.
+    `older` and `after` are as in `taproot.Leaf`, and 0 if absent.
     """
 
     name: str
@@ -154,13 +161,14 @@ class LeafFacts(Struct, frozen=True):
 
 
 class Spend(Struct, frozen=True, dict=True):
-    """Everything a transaction would do. All inputs are the wallet's own: others are refused on reading.
+    """A validated unsigned transaction whose inputs all belong to the wallet.
 
-    `signed_vsize` is the size the signed transaction will have: exact, since each signature is 64 bytes (65 where
-    the input asks for SIGHASH_ALL by name). Where it depends on who signs (a quorum tree), it is the least, by the
-    key path, and `most_vsize` the most, by the costliest quorum leaf; elsewhere the two are equal.
-    `leaf` is set if the spend is to be made by a recovery leaf, and None for the ordinary way (key path or quorum).
-    `has_annex` is always False; it is here so that a rule can state it.
+    `signed_vsize` is the exact size once signed, since every signature is 64 bytes (65 with an explicit
+    SIGHASH_ALL). In a quorum tree the size depends on who signs: `signed_vsize` is then the minimum (key path)
+    and `most_vsize` the maximum (costliest quorum leaf). Otherwise the two are equal.
+
+    `leaf` is set for a spend by a recovery leaf, and None for the key path or a quorum leaf. `has_annex` is
+    always False, and exists so that a policy rule can require that.
     """
 
     network: Network
@@ -194,38 +202,38 @@ class Spend(Struct, frozen=True, dict=True):
 
     @property
     def change_outputs(self) -> tuple[SpendOutput, ...]:
-        """The outputs that the wallet itself derives, on either branch."""
+        """The outputs that pay the wallet itself, on either branch."""
         return tuple(output for output in self.outputs if output.path is not None)
 
     @cached_property
     def swaps(self) -> tuple[tuple[SpendOutput, Swap], ...]:
-        """The outputs that are proven to pay invoices, each with its swap."""
+        """The outputs with a valid swap proof, each paired with its swap."""
         return tuple((output, output.swap) for output in self.outputs if output.swap is not None)
 
     @property
     def is_refund(self) -> bool:
-        """Whether it takes coins out of swaps, and no others."""
+        """True if every input refunds a swap."""
         return bool(self.inputs) and all(coin.refund is not None for coin in self.inputs)
 
     @cached_property
     def sent_sats(self) -> int:
-        """What others receive. The fee comes on top."""
+        """The total paid to others, excluding the fee."""
         return sum(output.amount_sats for output in self.outputs_to_others)
 
     @property
     def change_sats(self) -> int:
-        """What comes back to the wallet."""
+        """The total paid back to the wallet."""
         return sum(output.amount_sats for output in self.change_outputs)
 
 
 class TapLeaf(Struct, frozen=True):
-    """A script leaf as one input spends it.
+    """A script leaf derived for one input.
 
     Attributes:
         hash: the leaf hash (32 bytes), which the sighash commits to.
         script: the tapscript.
-        control_block: what proves it under the output key (BIP 341).
-        keys: the x-only keys (32 bytes) in the order of the script, of which `needed` sign.
+        control_block: the proof that the output key commits to the leaf (BIP 341).
+        keys: the x-only keys (32 bytes) in script order, of which `needed` must sign.
     """
 
     hash: bytes
@@ -236,11 +244,11 @@ class TapLeaf(Struct, frozen=True):
 
 
 class SigningTask(Struct, frozen=True):
-    """One input to sign: the message, and how the wallet's key becomes the key that signs it.
+    """One input to sign: its sighash, and the tweaks that derive the signing key.
 
-    Applying `tweaks` in order to the key that signs (that of the key path, or of a leaf with one key) gives the key
-    that the signature verifies under: two plain ones (branch, index), and for the key path the TapTweak. For a leaf
-    with several keys `tweaks` is empty: each key has its own, from `path`.
+    Applying `tweaks` in order to the key-path key, or to the key of a single-key leaf, gives the key that the
+    signature verifies against. There are two plain tweaks (branch, index), then the TapTweak for the key path.
+    For a multi-key leaf `tweaks` is empty, and each key derives its own from `path`.
     """
 
     index: int
@@ -252,7 +260,7 @@ class SigningTask(Struct, frozen=True):
 
     @property
     def leaf_hash(self) -> bytes:
-        """The leaf hash (32 bytes), or nothing for the key path."""
+        """The leaf hash (32 bytes), or empty bytes for the key path."""
         return b"" if self.leaf is None else self.leaf.hash
 
 
@@ -269,6 +277,6 @@ class SignedTransaction(Struct, frozen=True):
 
 
 class FinalTransaction(SignedTransaction, frozen=True):
-    """The same with the finished PSBT, which takes longer to make than the transaction."""
+    """A signed transaction with its finalised PSBT, which is slower to build than the transaction alone."""
 
     psbt: bytes

@@ -1,4 +1,4 @@
-"""A swap in a PSBT: the proof at the output that locks coins, and the terms at an input that takes them back."""
+"""Proprietary PSBT fields for swaps: a proof on the lockup output, and the swap's terms on a refund input."""
 
 from __future__ import annotations
 
@@ -16,12 +16,14 @@ from taproot.swaps import lockup_of, prove, read_swap, write_swap
 from taproot.wallet import PublicWallet
 
 MOST_SWAPS = 16
-"""So many proofs one PSBT may have: each costs every reader some milliseconds."""
+"""The maximum number of swap proofs per PSBT. Each takes a few milliseconds to verify."""
 MOST_RECEIPTS = 64
-"""So many preimages of earlier swaps a proof may show: they tell a node that those are not open any more."""
+"""The maximum number of preimages in a proof. They show a node that earlier swaps are settled."""
 
-_OURS = b"\xfc" + sized(b"assent")
-INVOICE, PROVIDER, INDEX, HEIGHT, TERMS, RECEIPTS = (_OURS + bytes([subtype]) for subtype in range(6))
+_PROPRIETARY_PREFIX = b"\xfc" + sized(b"assent")
+INVOICE, PROVIDER, INDEX, HEIGHT, TERMS, RECEIPTS = (
+    _PROPRIETARY_PREFIX + bytes([subtype]) for subtype in range(6)
+)
 INTERNAL_KEY, TAP_TREE = b"\x05", b"\x06"
 
 _LEAF = bytes([1, LEAF_VERSION])
@@ -29,21 +31,21 @@ _LEAF = bytes([1, LEAF_VERSION])
 
 
 def is_about_swap(fields: Map) -> bool:
-    """Whether an input or output has any of these fields."""
+    """Return True if the map of an input or output has any swap field."""
     return not fields.keys().isdisjoint((INVOICE, PROVIDER, INDEX, HEIGHT, TERMS))
 
 
 def with_proofs(
     psbt: bytes, wallet: PublicWallet, swaps: Mapping[int, Swap], height: int, receipts: Sequence[bytes] = ()
 ) -> bytes:
-    """Write proofs into these outputs, by their index; `height` is the newest block."""
+    """Return the PSBT with a proof on each output in `swaps` (by index). `height` is the current chain height."""
     frame = read_frame(psbt)
     for index, swap in swaps.items():
-        made = lockup_of(swap, wallet)
+        lockup = lockup_of(swap, wallet)
         frame.outputs[index].update(
             {
-                INTERNAL_KEY: made.internal_key,
-                TAP_TREE: b"".join(_LEAF + sized(leaf.script) for leaf in (made.claim, made.refund)),
+                INTERNAL_KEY: lockup.internal_key,
+                TAP_TREE: b"".join(_LEAF + sized(leaf.script) for leaf in (lockup.claim, lockup.refund)),
                 INVOICE: swap.invoice.text.encode(),
                 PROVIDER: swap.provider,
                 INDEX: swap.index.to_bytes(4, "little"),
@@ -62,13 +64,13 @@ def without_receipts(psbt: bytes) -> bytes:
 
 
 def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recovery: bool) -> SpendOutput:
-    """An output with what its proof shows, or with why it shows nothing; that is the policy's to refuse."""
+    """Verify an output's swap proof and return the output with `swap` or `unproven` set, for policy to judge."""
     try:
         invoice = read_invoice(fields.get(INVOICE, b"").decode("ascii", errors="replace"), wallet.network)
         if by_recovery:
-            raise NotProven("swap-refund", "a recovery leaf could not take the coins back")
+            raise NotProven("swap-refund", "a recovery leaf could not refund the swap")
         if len(fields.get(INDEX, b"")) != 4:
-            raise NotProven("swap-refund", "it does not say which key of this wallet takes the coins back")
+            raise NotProven("swap-refund", "the proof lacks the index of the wallet's refund key")
         swap = prove(
             wallet,
             invoice,
@@ -88,24 +90,24 @@ def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recover
 
 
 def _leaves(tree: bytes) -> Sequence[bytes]:
-    cursor, found = Cursor(tree, "a script tree"), []
+    cursor, scripts = Cursor(tree, "a script tree"), []
     while cursor.left:
         if cursor.take(2) != _LEAF:
             return ()
-        found.append(cursor.sized())
-    return found
+        scripts.append(cursor.sized())
+    return scripts
 
 
 def with_terms(psbt: bytes, swap: Swap) -> bytes:
-    """Say at every input in which swap its coin is locked."""
+    """Return the PSBT with the swap's terms added to every input, as a refund requires."""
     frame = read_frame(psbt)
     return write_frame(
-        [frame.global_map, *({**one, TERMS: write_swap(swap)} for one in frame.inputs), *frame.outputs]
+        [frame.global_map, *({**fields, TERMS: write_swap(swap)} for fields in frame.inputs), *frame.outputs]
     )
 
 
 def locked_in(fields: Map, script: bytes, wallet: PublicWallet, where: str) -> Swap:
-    """The swap whose output a coin is; PsbtRefused unless this wallet can take it back."""
+    """Return the swap that locks an input's `script`. Raise PsbtRefused unless this wallet can refund it."""
     try:
         swap = read_swap(fields.get(TERMS, b""))
         if lockup_of(swap, wallet).script == script:

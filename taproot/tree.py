@@ -1,8 +1,8 @@
-"""The tree of script leaves under an output key (BIP 341): its root, and the proof for each leaf.
+"""The Taproot script tree (BIP 341): its merkle root and each leaf's merkle path.
 
-The shape follows from the order of the leaves alone: a list is halved, the first half taking the odd one, until
-single leaves are left. The quorum leaves of a wallet make one tree, its recovery leaves another; where there are
-both, they are the two halves of the whole.
+The shape depends only on the order of the leaves: the list is halved recursively, and the first half takes any
+odd leaf. Quorum leaves form one subtree and recovery leaves another. If a wallet has both, they are the two
+children of the root.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from curve import tagged_hash
 T = TypeVar("T")
 
 MAX_DEPTH = 128
-"""The deepest leaf that BIP 341 allows."""
+"""The maximum leaf depth that BIP 341 allows."""
 
 
 def folded(first: Sequence[T], second: Sequence[T], join: Callable[[T, T], T]) -> T:
-    """Fold two groups of leaves (not both empty) into one, by the shape that every wallet's tree has."""
+    """Combine two groups of leaves (not both empty) pairwise with `join`, in the shape of a wallet's script tree."""
     if not first or not second:
         return _halved(first or second, join)
     return join(_halved(first, join), _halved(second, join))
@@ -33,7 +33,7 @@ def _halved(leaves: Sequence[T], join: Callable[[T, T], T]) -> T:
 
 
 def branch_hash(left: bytes, right: bytes) -> bytes:
-    """The hash of an inner node (BIP 341): its children in the order of their bytes."""
+    """Return the TapBranch hash (BIP 341) of two child hashes, sorted lexicographically."""
     return tagged_hash("TapBranch", min(left, right), max(left, right))
 
 
@@ -45,12 +45,12 @@ def _nodes(leaves: Sequence[bytes]) -> list[_Node]:
 
 
 class ScriptTree:
-    """One tree: the merkle root (32 bytes), and for each leaf the hashes that lead to it."""
+    """A script tree: its merkle root (32 bytes) and each leaf's merkle path."""
 
     __slots__ = ("_paths", "root")
 
     def __init__(self, first: Sequence[bytes], second: Sequence[bytes] = ()) -> None:
-        """Build it over leaf hashes: those of the quorum leaves, then those of the recovery leaves."""
+        """Build the tree from the hashes of the quorum leaves (`first`) and the recovery leaves (`second`)."""
         self._paths: dict[bytes, list[bytes]] = {leaf: [] for leaf in (*first, *second)}
         self.root = folded(_nodes(first), _nodes(second), self._join)[0]
 
@@ -62,12 +62,12 @@ class ScriptTree:
         return branch_hash(left[0], right[0]), left[1] + right[1]
 
     def path(self, leaf: bytes) -> bytes:
-        """The hashes from a leaf up to the root, one after another (32 bytes each)."""
+        """Return the merkle path of a leaf hash: the concatenated 32-byte sibling hashes from leaf to root."""
         return b"".join(self._paths[leaf])
 
 
 def root_of(leaf: bytes, path: bytes) -> bytes:
-    """The root to which a path leads from a leaf hash: what a verifier computes."""
+    """Return the merkle root computed from a leaf hash and its merkle path."""
     for start in range(0, len(path), 32):
         leaf = branch_hash(leaf, path[start : start + 32])
     return leaf

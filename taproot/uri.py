@@ -1,4 +1,4 @@
-"""What a `bitcoin:` URI asks for (BIP 21) beside its address."""
+"""Reads the requested amount from a `bitcoin:` URI (BIP 21)."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ _SCHEME = "bitcoin:"
 
 
 def asked_sats(text: str) -> int | None:
-    """The amount in a URI, in sat; None where it has none, or the text is no URI."""
+    """Return the amount in a `bitcoin:` URI in sats, or None if there is none or `text` is not a valid URI."""
     if not text.strip().lower().startswith(_SCHEME):
         return None
     from btclib.exceptions import BTClibException
     from btclib_wallet.bip21 import Bip21
 
     head, mark, query = text.strip().partition("?")
-    # Codes in capitals write the keys so, too.
-    pairs = [key.lower() + value for key, value in (_split(one) for one in query.split("&"))]
+    # URIs in upper-case QR codes have upper-case parameter names too.
+    pairs = [key.lower() + value for key, value in (_split(parameter) for parameter in query.split("&"))]
     try:
         amount = Bip21.parse(head + mark + "&".join(pairs)).amount
     except (BTClibException, ValueError):

@@ -1,8 +1,8 @@
-"""The public side of a wallet: every address it has, by which leaves it can be spent, and whether a script is its own.
+"""The watch-only wallet: its addresses, its script leaves, and lookup of its own scripts.
 
-The key on the key path and those in the leaves are BIP 32 extended keys: a FROST key, an aggregate (BIP 328), or one
-participant's; children are unhardened. Each output is `tr(KEY/<0;1>/*)`, with an empty tree (BIP 86) or with the
-wallet's registered leaves. Everything here follows from public data, so a watching wallet derives the same.
+Every key is a BIP 32 extended key with unhardened children: a FROST key, a MuSig2 aggregate (BIP 328), or a
+single participant's key. Each output is `tr(KEY/<0;1>/*)`, with an empty tree (BIP 86) or the wallet's
+registered leaves. Only public data is used, so any watch-only wallet derives the same addresses.
 """
 
 from collections import OrderedDict, deque
@@ -24,39 +24,40 @@ RECEIVE = 0
 CHANGE = 1
 BRANCHES = (RECEIVE, CHANGE)
 DEFAULT_GAP_LIMIT = 1000
-"""How far ahead of the next unused address a node looks: what Bitcoin Core derives for an imported descriptor."""
+"""The number of addresses searched beyond the next unused one. Matches Bitcoin Core's default descriptor range."""
 
 MOST_SEARCHED = 5_000
-"""How many addresses of a branch are searched for a script that nothing claims to be ours, the last ones.
+"""The maximum number of addresses per branch searched for a script without derivation fields, newest first.
 
-Each spend may move the end of the search by the whole gap, and the party that asks for spends chooses how far: without
-this bound, memory and the time of a start would grow by a thousand addresses with each.
+Each spend can advance the search by a whole gap limit, and the requester chooses by how much. Without this
+bound, memory use and start-up time could grow by a thousand addresses per spend.
 """
 
 _HARDENED = 1 << 31
-_MOST_KEPT = 20_000
-_MOST_LEAVES_KEPT = 8_192
+_MAX_CACHED_CHILDREN = 20_000
+_MAX_CACHED_LEAF_KEYS = 8_192
 
 
 def tap_tweak(internal_key: Point, merkle_root: bytes = b"") -> Tweak:
-    """The x-only tweak from an internal key to its output key (BIP 341, `taproot_tweak_pubkey`).
+    """Return the x-only tweak from an internal key to its output key (BIP 341, `taproot_tweak_pubkey`).
 
     Args:
-        merkle_root: 32 bytes, or empty where there are no script leaves.
+        merkle_root: 32 bytes, or empty if there are no script leaves.
     """
     return Tweak(tagged_hash("TapTweak", internal_key.xonly(), merkle_root), is_xonly=True)
 
 
 def output_script(output_key: bytes) -> bytes:
-    """The output script of an x-only output key (32 bytes): OP_1 and a push of 32 bytes."""
+    """Return the P2TR script for an x-only output key (32 bytes)."""
     return b"\x51\x20" + output_key
 
 
 class Child(Struct, frozen=True):
-    """One address of the wallet: how the wallet key becomes its output key.
+    """The keys and tweaks of one wallet address.
 
-    `internal_key` and `output_key` are x-only (32 bytes). `tweaks` are two plain ones (BIP 32: branch, index)
-    and one x-only (TapTweak). `merkle_root` is 32 bytes, or empty without leaves. `parity` is that of the output key.
+    `internal_key` and `output_key` are x-only (32 bytes). `tweaks` holds two plain tweaks (BIP 32 branch and
+    index) and the x-only TapTweak. `merkle_root` is 32 bytes, or empty without leaves. `parity` is the output
+    key's.
     """
 
     path: WalletPath
@@ -73,7 +74,7 @@ class Child(Struct, frozen=True):
 
 
 class _Derived:
-    """What has been derived of one wallet so far; grows as it is asked, within bounds."""
+    """A bounded cache of one wallet's derived addresses and leaves, filled on demand."""
 
     def __init__(self, key: WalletKey, quorum: tuple[Leaf, ...], recovery: tuple[Leaf, ...]) -> None:
         self._key = key
@@ -89,10 +90,10 @@ class _Derived:
         self._cached: Mapping[tuple[int, int], bytes] = {}
 
     def child(self, path: WalletPath) -> Child:
-        """Derive one address, now or earlier."""
+        """Return the address at `path`, deriving it unless it is cached."""
         known = self._children.get(path)
         if known is None:
-            if len(self._children) >= _MOST_KEPT:
+            if len(self._children) >= _MAX_CACHED_CHILDREN:
                 self._children.clear()  # PSBTs may name any path; memory must not grow with them
             known = self._children[path] = self._derive(path)
         return known
@@ -102,7 +103,8 @@ class _Derived:
         tree = self._tree(self._leaf_children(path))
         root = b"" if tree is None else tree.root
         taproot = tap_tweak(child_point, root)
-        # From the child, not from the wallet key over all tweaks: `signing_tasks` goes that way and compares.
+        # Tweak the child directly. `signing_tasks` applies all tweaks to the wallet key and compares the
+        # results.
         output = TweakContext.start(child_point).apply(taproot).Q
         parity = 0 if output.has_even_y() else 1
         return Child(path, child_point.xonly(), output.xonly(), (*tweaks, taproot), root, parity)
@@ -110,33 +112,35 @@ class _Derived:
     def _leaf_children(self, path: WalletPath) -> list[LeafChild]:
         return [leaf.at(path) for leaves in self._leaves for leaf in leaves]
 
-    def _tree(self, made: list[LeafChild]) -> ScriptTree | None:
-        """The tree of the leaves at one address; None without leaves."""
-        quorum, hashes = len(self._leaves[0]), [one.hash for one in made]
-        return ScriptTree(hashes[:quorum], hashes[quorum:]) if made else None
+    def _tree(self, children: list[LeafChild]) -> ScriptTree | None:
+        """Return the script tree of one address's leaves, or None if there are no leaves."""
+        quorum, hashes = len(self._leaves[0]), [child.hash for child in children]
+        return ScriptTree(hashes[:quorum], hashes[quorum:]) if children else None
 
     def leaves(self, path: WalletPath) -> dict[str, TapLeaf]:
-        """All leaves at one address with their control blocks, by name; those of the newest addresses are kept."""
+        """Return the leaves at `path` with their control blocks, by name. Recent results are cached."""
         known = self._trees.get(path)
         if known is None:
-            while len(self._trees) * len(self.keys) > _MOST_LEAVES_KEPT:
+            while len(self._trees) * len(self.keys) > _MAX_CACHED_LEAF_KEYS:
                 self._trees.popitem(last=False)
             known = self._trees[path] = self._tap_leaves(path)
         return known
 
     def _tap_leaves(self, path: WalletPath) -> dict[str, TapLeaf]:
-        child, made = self.child(path), self._leaf_children(path)
-        tree, found = self._tree(made), {}
-        head = bytes([LEAF_VERSION | child.parity]) + child.internal_key
-        for one in made:
+        child, leaf_children = self.child(path), self._leaf_children(path)
+        tree, by_name = self._tree(leaf_children), {}
+        control_prefix = bytes([LEAF_VERSION | child.parity]) + child.internal_key
+        for leaf_child in leaf_children:
             assert tree is not None  # there is a leaf
-            keys = tuple(point.xonly() for point in one.points)
-            control = head + tree.path(one.hash)
-            found[one.leaf.name] = TapLeaf(one.hash, one.script, control, keys, one.leaf.needed)
-        return found
+            keys = tuple(point.xonly() for point in leaf_child.points)
+            control = control_prefix + tree.path(leaf_child.hash)
+            by_name[leaf_child.leaf.name] = TapLeaf(
+                leaf_child.hash, leaf_child.script, control, keys, leaf_child.leaf.needed
+            )
+        return by_name
 
     def find(self, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
-        """The path of a script within the given span of each branch; spans only ever move ahead."""
+        """Return the path of `script` if it lies in its branch's index range, or None. Ranges must never move back."""
         for branch in BRANCHES:
             self._forget(branch, spans[branch].start)
         path = self._paths.get(script)
@@ -144,7 +148,7 @@ class _Derived:
             while path is None and self._next[branch] < spans[branch].stop:
                 path = self._extend(branch, script)
         if path is not None and self._cached and self.child(path).script != script:
-            self.use_cache({})  # it is damaged
+            self.use_cache({})  # the cache is corrupt
             return self.find(script, spans)
         return path if path is not None and path.index in spans[path.branch] else None
 
@@ -157,14 +161,14 @@ class _Derived:
             self._next[branch] = 0
 
     def _forget(self, branch: int, start: int) -> None:
-        """Drop what lies before the span."""
+        """Drop the searched scripts of `branch` whose index is below `start`."""
         searched = self._searched[branch]
         while searched and self._next[branch] - len(searched) < start:
             self._paths.pop(searched.popleft(), None)  # a damaged cache may repeat a script
         self._next[branch] = max(self._next[branch], start)
 
     def look_ahead(self, spans: tuple[range, ...], count: int) -> bool:
-        """Derive at most so many of the addresses that `find` would; whether there were any left."""
+        """Derive up to `count` of the addresses that `find` would search. Return True if more remain."""
         for branch in BRANCHES:
             self._forget(branch, spans[branch].start)
         for branch in BRANCHES:
@@ -187,30 +191,30 @@ class _Derived:
 def _origins(
     keys: tuple[WalletKey, ...],
 ) -> dict[bytes, list[tuple[tuple[int, ...], WalletKey | ExtendedKey]]]:
-    found: dict[bytes, list[tuple[tuple[int, ...], WalletKey | ExtendedKey]]] = {}
+    by_fingerprint: dict[bytes, list[tuple[tuple[int, ...], WalletKey | ExtendedKey]]] = {}
     for key in keys:
         known: tuple[WalletKey | ExtendedKey, ...] = (key, *key.participants)
-        for one in known:
-            fingerprint, path = one.key.origin if isinstance(one, WalletKey) else one.origin
-            entry = (path, one)
-            entries = found.setdefault(fingerprint, [])
+        for candidate in known:
+            fingerprint, path = candidate.key.origin if isinstance(candidate, WalletKey) else candidate.origin
+            entry = (path, candidate)
+            entries = by_fingerprint.setdefault(fingerprint, [])
             if entry not in entries:
                 entries.append(entry)
-    return found
+    return by_fingerprint
 
 
 @dataclass(frozen=True, slots=True)
 class PublicWallet:
-    """A wallet without its secrets: addresses, scripts, descriptor, and which scripts are its own.
+    """A watch-only wallet: derives addresses, scripts and the descriptor, and recognises its own scripts.
 
     Args:
-        key: what stands on the key path.
-        quorum_leaves: in a quorum tree, one leaf for each further quorum: the wallet's ordinary way.
-        recovery_leaves: further ways, each under its name.
-        gap_limit: how many addresses beyond the next unused one are still looked at, on each branch.
+        key: the key-path key.
+        quorum_leaves: in a quorum tree, one leaf for each additional quorum. Used for normal spends.
+        recovery_leaves: additional named spending paths.
+        gap_limit: the number of addresses searched beyond the next unused one, on each branch.
 
     Raises:
-        ValueError: two leaves of one name, the same leaf twice, or a gap limit below 1.
+        ValueError: two leaves share a name or a script, or the gap limit is below 1.
     """
 
     network: Network
@@ -225,7 +229,7 @@ class PublicWallet:
             raise ValueError("the gap limit must be at least 1")
         leaves, first = self.leaves, WalletPath(RECEIVE, 0)
         if len({leaf.name for leaf in leaves}) != len(leaves):
-            raise ValueError("two leaves of a wallet have one name")
+            raise ValueError("two leaves of the wallet have the same name")
         if len({leaf.at(first).script for leaf in leaves}) != len(leaves):
             raise ValueError("a wallet has the same leaf twice")
         derived = _Derived(self.key, self.quorum_leaves, self.recovery_leaves)
@@ -235,14 +239,15 @@ class PublicWallet:
     def of_key(
         cls, network: Network, public_key: bytes, chain_code: bytes, gap_limit: int = DEFAULT_GAP_LIMIT
     ) -> "PublicWallet":
-        """A wallet of one key and no leaves.
+        """Return a wallet with a single key and no script leaves.
 
         Args:
             public_key: 33 bytes compressed.
             chain_code: 32 bytes.
 
         Raises:
-            ValueError: a key that is not a point, a chain code that is not 32 bytes, a gap limit below 1.
+            ValueError: the key is not on the curve, the chain code is not 32 bytes, or the gap limit is below
+            1.
         """
         return cls(network, WalletKey(ExtendedKey(public_key, chain_code)), gap_limit=gap_limit)
 
@@ -253,73 +258,75 @@ class PublicWallet:
 
     @property
     def keys(self) -> tuple[WalletKey, ...]:
-        """Every key expression: that of the key path, then those of the leaves in order."""
+        """All key expressions: the key-path key, then the keys of each leaf in order."""
         return self._derived.keys
 
     @property
     def origins(self) -> Mapping[bytes, Sequence[tuple[tuple[int, ...], WalletKey | ExtendedKey]]]:
-        """By master fingerprint, what a derivation field may mean: a path, and the key it leads to.
+        """The wallet's keys with their origin paths, by master fingerprint, for matching derivation fields.
 
-        From a `WalletKey` two more steps lead to an address; an `ExtendedKey` is a participant of an aggregate itself.
+        A `WalletKey` needs two more steps to reach an address. An `ExtendedKey` is an underived MuSig2
+        participant.
         """
         return self._derived.origins
 
     def recovery(self, name: str) -> Leaf:
-        """The recovery leaf of this name; KeyError when there is none."""
+        """Return the recovery leaf called `name`. Raise KeyError if there is none."""
         return {leaf.name: leaf for leaf in self.recovery_leaves}[name]
 
     def leaf_at(self, path: WalletPath, leaf: Leaf) -> TapLeaf:
-        """A registered leaf at one address, with its control block. Raises ValueError for a leaf of another wallet."""
+        """Return `leaf` derived at `path`, with its control block. Raise ValueError if it is not registered."""
         if leaf not in self.leaves:
             raise ValueError("the wallet has no such leaf")
         return self._derived.leaves(path)[leaf.name]
 
     def leaves_at(self, path: WalletPath) -> tuple[TapLeaf, ...]:
-        """All leaves at one address, in order."""
+        """Return all leaves derived at `path`, in order."""
         return tuple(self._derived.leaves(path).values())
 
     def child(self, path: WalletPath) -> Child:
-        """Everything about one address. Raises ValueError for a path the wallet does not have."""
+        """Return the keys and tweaks of the address at `path`. Raise ValueError if the path is out of range."""
         if path.branch not in BRANCHES or not 0 <= path.index < _HARDENED:
             raise ValueError(f"the wallet has no path {path}: branch 0 or 1, index below 2^31")
         return self._derived.child(path)
 
     def output_key(self, path: WalletPath) -> bytes:
-        """The x-only output key (32 bytes) at a path."""
+        """Return the x-only output key (32 bytes) at `path`."""
         return self.child(path).output_key
 
     def internal_key(self, path: WalletPath) -> bytes:
-        """The x-only internal key (32 bytes) at a path, as BIP 371 fields carry it."""
+        """Return the x-only internal key (32 bytes) at `path`, as used in BIP 371 fields."""
         return self.child(path).internal_key
 
     def script(self, path: WalletPath) -> bytes:
-        """The output script (34 bytes) at a path."""
+        """Return the output script (34 bytes) at `path`."""
         return self.child(path).script
 
     def tweaks(self, path: WalletPath) -> tuple[Tweak, ...]:
-        """What leads from the wallet key to the output key at a path."""
+        """Return the tweaks that turn the wallet key into the output key at `path`."""
         return self.child(path).tweaks
 
     def tweaked(self, path: WalletPath) -> TweakContext:
-        """The wallet key under the tweaks of a path, applied one after another as a signer does."""
+        """Return the wallet key with the tweaks of `path` applied in order, as a signer applies them."""
         return tweaked_key(self._derived.point, self.tweaks(path))
 
     def address(self, path: WalletPath) -> str:
-        """The bech32m address at a path."""
+        """Return the bech32m address at `path`."""
         address = script_to_address(self.script(path), self.network)
         assert address is not None
         return address
 
     def gap_end(self, branch: int, *, next_receive: int = 0, next_change: int = 0) -> int:
-        """The first index of a branch that is too far ahead to be looked at."""
+        """Return the first index of `branch` that is beyond the gap limit."""
         return (next_change if branch == CHANGE else next_receive) + self.gap_limit
 
     def find(self, script: bytes, *, next_receive: int = 0, next_change: int = 0) -> WalletPath | None:
-        """Where the wallet derives this script, or None if it does not within what is searched.
+        """Return the path at which the wallet derives `script`, or None if it is not in the searched range.
 
         Args:
-            next_receive, next_change: the next unused index of each branch, which never goes back; the search ends
-                `gap_limit` later and covers `MOST_SEARCHED` addresses, or the gap where that is more.
+            next_receive, next_change: the next unused index of each branch, which must never decrease. The
+            search ends `gap_limit` later and covers `MOST_SEARCHED` addresses, or `gap_limit` if that is
+            larger.
         """
         if len(script) != 34 or script[:2] != b"\x51\x20":
             return None
@@ -334,26 +341,26 @@ class PublicWallet:
         self._derived.use_cache(scripts)
 
     def locate(self, scripts: Iterable[bytes], end: int) -> dict[bytes, WalletPath]:
-        """Where it derives these scripts, of those that are among the first `end` addresses of a branch."""
-        missing, found = set(scripts), dict[bytes, WalletPath]()
+        """Return the paths of those `scripts` that are among the first `end` addresses of either branch."""
+        missing, paths = set(scripts), dict[bytes, WalletPath]()
         for path in (WalletPath(branch, index) for index in range(end) for branch in BRANCHES):
             if not missing:
                 break
             script = self.script(path)
             if script in missing:
                 missing.discard(script)
-                found[script] = path
-        return found
+                paths[script] = path
+        return paths
 
     def look_ahead(self, count: int, *, next_receive: int = 0, next_change: int = 0) -> bool:
-        """Derive at most `count` of the addresses that `find` searches, ahead of time; whether more are left.
+        """Precompute up to `count` of the addresses that `find` searches. Return True if more remain.
 
-        The result of `find` does not change, only how long its next call takes.
+        This makes the next call to `find` faster and does not change its result.
         """
         return self._derived.look_ahead(self._spans(next_receive, next_change), count)
 
     def _spans(self, next_receive: int, next_change: int) -> tuple[range, ...]:
-        """What is searched on each branch."""
+        """Return the index range to search on each branch."""
         ends = [
             self.gap_end(branch, next_receive=next_receive, next_change=next_change) for branch in BRANCHES
         ]
@@ -361,12 +368,12 @@ class PublicWallet:
         return tuple(range(max(0, end - most), end) for end in ends)
 
     def merkle_root(self, path: WalletPath) -> bytes:
-        """The root of the tree at a path (32 bytes), or nothing without leaves."""
+        """Return the merkle root (32 bytes) at `path`, or empty bytes if there are no leaves."""
         return self.child(path).merkle_root
 
     @property
     def fingerprint(self) -> bytes:
-        """The four bytes by which derivation fields name the key on the key path: the hash of itself."""
+        """The BIP 32 fingerprint (4 bytes) of the key-path key, as used in derivation fields."""
         return self.key.key.fingerprint
 
     @property
@@ -375,12 +382,12 @@ class PublicWallet:
         return self.key.key.xpub(self.network)
 
     def descriptor(self, *, origin: bool = True, checksum: bool = True, branch: int | None = None) -> str:
-        """The output descriptor that Bitcoin Core and Sparrow import to watch the wallet (BIP 386, 390).
+        """Return the output descriptor (BIP 386, 390) that Bitcoin Core and Sparrow import to watch the wallet.
 
         Args:
-            origin: lead each key with its fingerprint and path, so that PSBTs made from it name this wallet.
-            checksum: end with BIP 380's checksum.
-            branch: one branch only, for software that does not know `<0;1>` (BIP 389).
+            origin: include key origins, so that PSBTs created from the descriptor identify this wallet.
+            checksum: append the BIP 380 checksum.
+            branch: write only this branch, for software that does not support `<0;1>` (BIP 389).
         """
         key = self.key.expression(self.network, origin=origin, branch=branch)
         groups = [
@@ -398,20 +405,20 @@ class PublicWallet:
 
 @lru_cache(maxsize=64)
 def _checksummed(text: str) -> str:
-    """It takes milliseconds, and every acknowledgement of a wallet asks for it again."""
+    """Append the checksum. Cached, because it takes milliseconds and every wallet acknowledgement needs it."""
     return with_checksum(text)
 
 
 def wallet_chain_code(thresh_pk: bytes, transcript: bytes) -> bytes:
-    """The chain code (32 bytes) every member computes: bound to the key and to the whole key generation.
+    """Return the wallet's chain code (32 bytes), which commits to the key and the key generation transcript.
 
     Args:
-        thresh_pk: 33 bytes, so that the two parts cannot be cut elsewhere.
+        thresh_pk: exactly 33 bytes, so that the concatenation with the transcript is unambiguous.
         transcript: the ChillDKG transcript bytes.
 
     Raises:
         ValueError: `thresh_pk` is not 33 bytes.
     """
     if len(thresh_pk) != 33:
-        raise ValueError("a threshold public key has 33 bytes")
+        raise ValueError("a threshold public key must be 33 bytes")
     return tagged_hash("assent/chain-code", thresh_pk, transcript)

@@ -23,17 +23,17 @@ class WalletPolicy:
 
 
 def wallet_policy(wallet: PublicWallet, name: str) -> WalletPolicy:
-    """The policy of a wallet. An aggregate is `musig(@0,@1)`; `/**` stands for `/<0;1>/*`.
+    """Return the wallet's BIP 388 policy. An aggregate is written `musig(@0,@1)`, and `/**` means `/<0;1>/*`.
 
     Args:
-        name: what the device shows, at most 64 characters.
+        name: the name that the device displays, truncated to 64 characters.
 
     Raises:
-        ValueError: one key stands in two places with the same branches, which no wallet policy may have.
+        ValueError: a key appears twice with the same branches, which BIP 388 forbids.
     """
     keys: list[ExtendedKey] = []
-    if any(count > 1 for count in Counter(map(_place, wallet.keys)).values()):
-        raise ValueError("a key stands in two leaves, which BIP 388 has no form for: use the descriptor")
+    if any(count > 1 for count in Counter(map(_identity, wallet.keys)).values()):
+        raise ValueError("a key appears in two leaves, which BIP 388 cannot express; use the descriptor")
 
     def placeholder(key: ExtendedKey) -> str:
         if key not in keys:
@@ -58,7 +58,7 @@ def wallet_policy(wallet: PublicWallet, name: str) -> WalletPolicy:
     return WalletPolicy(name[:MAX_NAME], f"tr({main}{tree})", shown)
 
 
-def _place(key: WalletKey) -> tuple[frozenset[bytes], tuple[int, int]]:
-    """What may stand only once: a key, or an aggregate of the same keys in any order, and its branches."""
-    several = key.participants or (key.key,)
-    return frozenset(one.public_key for one in several), key.branches
+def _identity(key: WalletKey) -> tuple[frozenset[bytes], tuple[int, int]]:
+    """Return what must be unique in a policy: the set of underlying public keys, with the branches."""
+    members = key.participants or (key.key,)
+    return frozenset(member.public_key for member in members), key.branches

@@ -1,4 +1,4 @@
-"""How large a transaction is once it is signed, before it is: every signature has 64 bytes."""
+"""Predicts the size of a transaction before it is signed, using the fixed size of Schnorr signatures."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from taproot.swaps import lockup_of
 from taproot.wallet import PublicWallet
 
 _ANY = WalletPath(0, 0)
-"""A leaf costs the same at every address."""
+"""An arbitrary path: a leaf has the same size at every address."""
 
 _BARE_INPUT = 41
 """The bytes of an input without its witness: outpoint, empty script, sequence."""
@@ -19,14 +19,16 @@ _BARE_INPUT = 41
 def signed_vsizes(
     unsigned_tx: bytes, inputs: Sequence[SpendInput], wallet: PublicWallet, leaf: Leaf | None
 ) -> tuple[int, int]:
-    """The least and the most virtual bytes (BIP 141) of the signed transaction.
+    """Return the minimum and maximum vsize (BIP 141) of the signed transaction.
 
-    By a recovery leaf both are the same; else the least is by the key path, the most by the costliest quorum leaf.
+    They are equal for a recovery leaf or a swap refund. Otherwise the minimum is for the key path and the
+    maximum for the costliest quorum leaf.
     """
     types = [coin.sighash_type for coin in inputs]
     if refunds := [lockup_of(coin.refund, wallet).refund for coin in inputs if coin.refund is not None]:
         size = _vsize(
-            unsigned_tx, (sum(leaf_witnesses(one, [kind])) for one, kind in zip(refunds, types, strict=True))
+            unsigned_tx,
+            (sum(leaf_witnesses(refund, [kind])) for refund, kind in zip(refunds, types, strict=True)),
         )
         return size, size
     if leaf is not None:
@@ -36,21 +38,21 @@ def signed_vsizes(
 
 
 def most_input_weight(wallet: PublicWallet) -> int:
-    """The weight units (BIP 141) that one more input adds to a transaction at most."""
+    """Return the maximum weight units (BIP 141) that one input adds to a transaction."""
     return 4 * _BARE_INPUT + sum(most_witnesses(wallet, [SIGHASH_DEFAULT]))
 
 
 def most_witnesses(wallet: PublicWallet, sighash_types: Sequence[int]) -> Iterable[int]:
-    """The bytes of each witness by the costliest ordinary way."""
+    """Return each input's witness size in bytes for the costliest normal (non-recovery) spending path."""
     if not wallet.quorum_leaves:
         return key_witnesses(sighash_types)
-    found = [wallet.leaf_at(_ANY, one) for one in wallet.quorum_leaves]
-    costliest = max(found, key=lambda one: len(one.script) + len(one.control_block))
+    leaves = [wallet.leaf_at(_ANY, leaf) for leaf in wallet.quorum_leaves]
+    costliest = max(leaves, key=lambda leaf: len(leaf.script) + len(leaf.control_block))
     return leaf_witnesses(costliest, sighash_types)
 
 
 def least_vsize(unsigned_tx: bytes, count: int) -> int:
-    """The virtual bytes of a transaction of so many inputs, each signed by the key path."""
+    """Return the vsize of a transaction with `count` inputs, all signed by the key path."""
     return _vsize(unsigned_tx, key_witnesses([SIGHASH_DEFAULT] * count))
 
 
@@ -59,12 +61,12 @@ def _vsize(unsigned_tx: bytes, witnesses: Iterable[int]) -> int:
 
 
 def key_witnesses(sighash_types: Iterable[int]) -> Iterable[int]:
-    """The bytes of each key path witness: how many items, their length, the signature."""
+    """Return each input's key-path witness size in bytes: item count, length and signature."""
     return (2 + 64 + (kind != SIGHASH_DEFAULT) for kind in sighash_types)
 
 
 def leaf_witnesses(leaf: TapLeaf, sighash_types: Iterable[int]) -> Iterable[int]:
-    """The bytes of each witness for a leaf: signatures, an empty item for each other key, script, control block."""
+    """Return each input's witness size in bytes for `leaf`: signatures, empty items, script and control block."""
     proof = 1 + (len(leaf.keys) - leaf.needed) + _sized(leaf.script) + _sized(leaf.control_block)
     return (proof + leaf.needed * (1 + 64 + (kind != SIGHASH_DEFAULT)) for kind in sighash_types)
 
